@@ -189,7 +189,7 @@ type Scheduler interface {
 // Reorderer is an optional interface for a [Store] that can change the ordering of a group. Its fetches must set
 // [store.FetchReport].Ordering. Without it, [Group.SetOrdering] returns [ErrUnsupported].
 type Reorderer interface {
-	// SetOrdering changes the group's ordering; see storekit.WithOrdering. Every fetch that starts afterwards, in
+	// SetOrdering changes the group's ordering; see settings.SetOrdering. Every fetch that starts afterwards, in
 	// any process, uses the new ordering. Existing leases remain valid.
 	SetOrdering(ctx context.Context, stream, group string, ordering Ordering) error
 }

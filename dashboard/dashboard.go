@@ -37,14 +37,14 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // Dashboard serves the pages. It is an [http.Handler]. Create one with [New].
 type Dashboard struct {
 	client    *rheo.Client
 	options   Options
-	lifetime  storekit.Lifetime
+	lifetime  storeparts.Lifetime
 	protector http.CrossOriginProtection
 	reads     reads
 	history   history

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/dashboard/reasons"
+	"github.com/rheo-go/rheo/internal/reasons"
 	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/store"
 )

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/dashboard/reasons"
+	"github.com/rheo-go/rheo/internal/reasons"
 )
 
 // Each page consists of a template and a function that loads its data. To add a page, add NAME.html and an entry in

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/dashboard/times"
+	"github.com/rheo-go/rheo/internal/times"
 )
 
 func (v *view) offerPause(g *rheo.GroupInfo) offer {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rheo-go/rheo/dashboard/reasons"
+	"github.com/rheo-go/rheo/internal/reasons"
 )
 
 // This file groups failures by cause. "order 1041 has no address" and thousands of similar errors become one entry,

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/dashboard/times"
+	"github.com/rheo-go/rheo/internal/times"
 )
 
 // This file converts a search between its three representations: a URL query, a [rheo.Filter] for the store, and the

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/dashboard/reasons"
+	"github.com/rheo-go/rheo/internal/reasons"
 )
 
 // New dead letters can arrive between viewing a page and pressing a button, and an action must apply only to the ones

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/dashboard/reasons"
 	"github.com/rheo-go/rheo/internal/consumer/activity"
+	"github.com/rheo-go/rheo/internal/reasons"
 	"github.com/rheo-go/rheo/internal/wording"
 )
 

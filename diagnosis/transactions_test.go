@@ -13,7 +13,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // emptyDatabase is a database/sql driver that has transactions and nothing else.
@@ -32,7 +32,7 @@ func (s *service) inTx(refusal error, handler rheo.Handler) rheo.Handler {
 	db.SetMaxOpenConns(4)
 	s.Cleanup(func() { s.must(db.Close()) })
 	return func(ctx context.Context, d *rheo.Delivery) error {
-		return storekit.RunHandlerTx(ctx, db, d, func(*sql.Tx) error { return handler(ctx, d) })
+		return storeparts.RunHandlerTx(ctx, db, d, func(*sql.Tx) error { return handler(ctx, d) })
 	}
 }
 

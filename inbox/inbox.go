@@ -47,8 +47,8 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/observe"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // EnsureTable creates the rheo_inbox table if it does not exist. Call it at startup. If the table is missing and
@@ -126,7 +126,7 @@ func HandleSQLTx[T any](db *sql.DB, handle func(ctx context.Context, tx *sql.Tx,
 		if kind == sqlite {
 			dbpool.TakeTurns(db)
 		}
-		return storekit.RunHandlerTx(ctx, db, d, func(tx *sql.Tx) error {
+		return storeparts.RunHandlerTx(ctx, db, d, func(tx *sql.Tx) error {
 			if err := rheo.AckTx(ctx, inboxTx{tx, &kind}, d); err != nil {
 				return err
 			}
@@ -199,7 +199,7 @@ func (t inboxTx) Bind(rheo.Store) (rheo.Store, error) {
 // Events are recorded by ID, because a stream that is deleted and recreated reuses its sequence numbers for new events,
 // which must not be skipped.
 func (t inboxTx) NoteEvents(ctx context.Context, stream, group string, events []observe.Event) ([]bool, error) {
-	if err := storekit.CheckSQLTx(t.tx); err != nil {
+	if err := storeparts.CheckSQLTx(t.tx); err != nil {
 		return nil, err
 	}
 	d, err := t.checkOpen(ctx)

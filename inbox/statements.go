@@ -13,7 +13,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/observe"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // An event is recorded with an insert that does nothing if the row exists, and the caller must find out which rows were
@@ -80,7 +79,7 @@ func checkOpenTx(ctx context.Context, tx SQLExecutor) (dialect, error) {
 	case d == mysql:
 		return d, storeparts.CheckMySQLTx(ctx, exec)
 	case d == sqlite && storeparts.HasSQLiteTxEnded(ctx, exec):
-		return d, storekit.ErrRolledBack
+		return d, storeparts.ErrRolledBack
 	}
 	return d, nil
 }

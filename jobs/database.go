@@ -20,7 +20,6 @@ import (
 	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/internal/timing"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file hides the differences between the databases and their drivers. Its functions return the driver's errors,
@@ -53,7 +52,7 @@ func openTx(tx rheo.Tx) (storeparts.Querier, pool, error) {
 	if db == nil {
 		return nil, pool{}, fmt.Errorf("%w: a %T cannot run the job table's statements", rheo.ErrUnsupported, tx)
 	}
-	return sqlQuerier{executor}, pool{sqlQuerier{db}, db}, storekit.CheckSQLTx(executor)
+	return sqlQuerier{executor}, pool{sqlQuerier{db}, db}, storeparts.CheckSQLTx(executor)
 }
 
 // sqlQuerier implements [storeparts.Querier] for a transaction or pool of database/sql.
@@ -221,7 +220,7 @@ func (s session) checkTxIsOpen(ctx context.Context) error {
 	case s.db.dialect == mysql:
 		return storeparts.CheckMySQLTx(ctx, exec)
 	case s.db.dialect == sqlite && storeparts.HasSQLiteTxEnded(ctx, exec):
-		return storekit.ErrRolledBack
+		return storeparts.ErrRolledBack
 	}
 	return nil
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/search/marks"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // An export has one JSON object per line, so that tools such as jq can read it. Events come first, then scheduled
@@ -165,7 +165,7 @@ func (x *exporter) findBlocks(ctx context.Context, info *rheo.StreamInfo) ([]sto
 		return nil, err
 	}
 	if log.StreamID() != info.ID {
-		return nil, storekit.ErrNoStream
+		return nil, storeparts.ErrNoStream
 	}
 	blocks, err := marks.FindBlocks(ctx, marks.Log{Marks: log, First: info.First, Last: info.Last}, all, times)
 	if errors.Is(err, rheo.ErrRefused) { // the database role may not be allowed to read time marks

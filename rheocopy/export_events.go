@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // An export lists each partition's events in order, including kept events, the retained copies of trimmed events that a
@@ -50,7 +50,7 @@ func (x *exporter) exportLastKept(ctx context.Context) error {
 // exportKept exports a partition's retained copies up to last, skipping what has already been exported.
 func (x *exporter) exportKept(ctx context.Context, info *rheo.StreamInfo, partition int, last int64) error {
 	if info.ID != x.streamID {
-		return storekit.ErrNoStream
+		return storeparts.ErrNoStream
 	}
 	after := x.through[partition]
 	last = min(last, info.First[partition]-1)

@@ -14,9 +14,9 @@ import (
 	"strings"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file has the operations that the source, the target and the journal share: reading events in pages of bounded
@@ -82,7 +82,7 @@ func newSide(s rheo.Store, name string, logger *slog.Logger) *side {
 func (s *side) readInfo(ctx context.Context) (rheo.StreamInfo, error) {
 	infos, err := s.store.Streams(ctx, s.name)
 	if err != nil || len(infos) == 0 {
-		return rheo.StreamInfo{}, cmp.Or(err, storekit.ErrNoStream)
+		return rheo.StreamInfo{}, cmp.Or(err, storeparts.ErrNoStream)
 	}
 	infos[0].ID = cmp.Or(infos[0].ID, infos[0].CreatedAt.String())
 	return infos[0], nil

@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // A message's payload can be any bytes, but an event's payload must be JSON. Other payloads are wrapped in a JSON
@@ -30,7 +30,7 @@ const (
 
 // encodePayload returns the payload as JSON. The encoding is empty if the payload was not wrapped.
 func encodePayload(payload []byte, exact bool) (encoded json.RawMessage, encoding string) {
-	if !exact && storekit.CheckPayload(payload) == nil {
+	if !exact && storeparts.CheckPayload(payload) == nil {
 		return payload, ""
 	}
 	text := string(payload)

@@ -6,7 +6,6 @@ import "context"
 
 // MaxPageBytes limits the size of a Query page. A page ends with the event that brings the total size of the page's
 // payloads, keys and metadata to this limit. However, a page always contains at least two events if that many match.
-// See storekit.PageSize.
 const MaxPageBytes = 8 << 20
 
 type shortPageKey struct{}

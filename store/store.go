@@ -405,7 +405,7 @@ type ScheduledRequest struct {
 	AfterTime    time.Time
 	AfterVersion string
 	// Limit and Bytes bound the page. It ends after Limit events, or with the event that brings the total size of
-	// payloads and metadata to Bytes. See storekit.ScheduledPage.
+	// payloads and metadata to Bytes.
 	Limit, Bytes int
 }
 

@@ -8,8 +8,8 @@ package storehook
 // the token, the store can tell from either of them that it has stored additional data for the lease.
 const ClaimMark uint64 = 1 << 63
 
-// MarkClaim sets or clears ClaimMark in the claim of a *storekit.Fetch. Call it before the fetch is applied. Package
-// storekit assigns this variable.
+// MarkClaim sets or clears ClaimMark in the claim of a *storeparts.Fetch. Call it before the fetch is applied. Package
+// storeparts assigns this variable.
 var MarkClaim func(plan any, isMarked bool)
 
 // TagClaim is like MarkClaim, but sets 16 other bits of the claim, so that a ledger shows which leases have the same

@@ -1,4 +1,4 @@
-// Package storehook gives stores and tools access to unexported parts of rheo and storekit. For example,
+// Package storehook gives stores and tools access to unexported parts of rheo and storeparts. For example,
 // pgstore's transactor receives only a delivery, but needs the delivery's store before it begins the transaction.
 package storehook
 
@@ -21,7 +21,7 @@ type Funcs[Client, Store, Group, GroupInfo, Delivery, PendingEvent, DeadLetter, 
 	CommitsAfter func(d *Delivery) (sequence int64)
 	// HandlerOf describes the deliveries' handler to the code that runs its transaction.
 	HandlerOf func(deliveries ...*Delivery) dbpool.Handler
-	// ResultAfterRollback implements storekit.RefuseContinue.
+	// ResultAfterRollback implements storeparts.RefuseContinue.
 	ResultAfterRollback func(err error) error
 
 	// SamplePending is like rheo.Group.SamplePending, but lets the caller choose the sample's start and size.

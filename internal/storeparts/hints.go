@@ -8,7 +8,6 @@ import (
 
 	"github.com/rheo-go/rheo/internal/caches"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file forwards a store's wake-up notifications ("hints") to the readers and consumers in this process. Readers
@@ -73,7 +72,7 @@ func (h *Hints) NoteCursors(stream, group string, sum int64) {
 // StreamHints distributes the notifications for one stream.
 type StreamHints struct {
 	// all notifies the readers. Consumers register with it too, but only so that the stream counts as watched.
-	all      storekit.Hub
+	all      Hub
 	channels atomic.Pointer[channelSet] // shared by all streams
 
 	mu      sync.Mutex
@@ -82,13 +81,13 @@ type StreamHints struct {
 }
 
 type groupHints struct {
-	hub       storekit.Hub
+	hub       Hub
 	consumers int
 	standby   standby
 }
 
-// Hub returns the hub to pass to a [storekit.Mover], which runs only while the stream has watchers.
-func (h *StreamHints) Hub() *storekit.Hub { return &h.all }
+// Hub returns the hub to pass to a [Mover], which runs only while the stream has watchers.
+func (h *StreamHints) Hub() *Hub { return &h.all }
 
 // Watch returns a channel that receives all of the stream's notifications.
 func (h *StreamHints) Watch() (hints <-chan struct{}, stop func()) {

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // EventWalk yields the events in each partition's range, ordered by partition and sequence number.
@@ -25,7 +25,7 @@ func SelectTogether(where []store.Predicate, ranges map[int]store.Range, limit i
 			if err != nil {
 				return nil, err
 			}
-			if e.Payload == nil || !storekit.Match(where, e) {
+			if e.Payload == nil || !storequery.Match(where, e) {
 				continue
 			}
 			selected[e.Partition] = append(selected[e.Partition], e.Sequence)
@@ -43,7 +43,7 @@ func SelectTogether(where []store.Predicate, ranges map[int]store.Range, limit i
 		if len(sequences) >= max(limit, 1) {
 			r.To = sequences[len(sequences)-1]
 		}
-		selections = append(selections, storekit.NewSelection(r.From-1, r.To, sequences))
+		selections = append(selections, NewSelection(r.From-1, r.To, sequences))
 	}
 	return selections, nil
 }

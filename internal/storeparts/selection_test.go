@@ -11,7 +11,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 func TestSelectTogetherAgreesWithSingleSelections(t *testing.T) {
@@ -44,7 +43,7 @@ func TestSelectTogetherAgreesWithSingleSelections(t *testing.T) {
 		}
 		for i, partition := range slices.Sorted(maps.Keys(ranges)) {
 			r := ranges[partition]
-			want, err := storekit.Select(where, r.From-1, r.To, limit, walk(map[int]store.Range{partition: r}))
+			want, err := storeparts.Select(where, r.From-1, r.To, limit, walk(map[int]store.Range{partition: r}))
 			if err != nil || !reflect.DeepEqual(got[i], want) {
 				t.Fatalf("seed %d: partition %d has %+v, want %+v, %v", seed, partition, got[i], want, err)
 			}

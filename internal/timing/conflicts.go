@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// On a store without locks, a call that keeps losing its compare-and-swap retries with exponential backoff and full
-// jitter, so that the same processes don't collide again. These numbers affect only speed. Without the backoff, the
-// twenty processes in TestSimulatedFleet/backoff make twice as many round trips.
-var conflictBackoff = Backoff{Min: time.Millisecond, Max: 64 * time.Millisecond}
+// ConflictBackoff applies, with full jitter, to a call that keeps losing its compare-and-swap on a store without locks,
+// so that the same processes don't collide again. These numbers affect only speed. Without the backoff, the twenty
+// processes in TestSimulatedFleet/backoff make twice as many round trips.
+var ConflictBackoff = Backoff{Min: time.Millisecond, Max: 64 * time.Millisecond}
 
 const (
 	// A wait is capped at ceilingInTries times the duration of the last try, which may have taken many round trips.
@@ -43,7 +43,7 @@ func (c *Conflicts) Wait(ctx context.Context) error {
 
 // longestWait returns the upper bound for the wait, given at least two conflicts.
 func longestWait(conflicts int, lastTry time.Duration) time.Duration {
-	exponential := conflictBackoff.longest(conflicts - 1)
+	exponential := ConflictBackoff.Longest(conflicts - 1)
 	forSlowTries := lastTry * time.Duration(conflicts) / 2 // on a slow network, 64ms is too short
 	ceiling := min(max(ceilingInTries*lastTry, lowestCeiling), highestCeiling)
 	return min(max(exponential, forSlowTries), ceiling)

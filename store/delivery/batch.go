@@ -6,9 +6,10 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file is the second half of a fetch. The first half (claim.go) leased ranges of sequence numbers in each
@@ -28,7 +29,7 @@ import (
 
 // A batch holds the events that a fetch has leased in one write.
 type batch struct {
-	plan     *storekit.Fetch
+	plan     *storeparts.Fetch
 	claims   []*claim
 	reader   Reader
 	maxBytes int // 0 means no limit
@@ -119,7 +120,7 @@ func (f *fetch) chooseDeliveries(b *batch) (deliveries []*rheo.Delivery, others 
 				f.report.Skipped++
 			default:
 				deliveries = append(deliveries, d)
-				bytes += storekit.EventBytes(&d.Event)
+				bytes += storequery.EventBytes(&d.Event)
 			}
 		}
 	}
@@ -131,7 +132,7 @@ func (f *fetch) chooseDeliveries(b *batch) (deliveries []*rheo.Delivery, others 
 // event, in order.
 func (c *claim) admitKey(d *rheo.Delivery) bool {
 	late := c.claimed.LateKeys
-	return late == nil || late.MayKeep(d.Sequence, storekit.HashKey(d.Key))
+	return late == nil || late.MayKeep(d.Sequence, storeparts.HashKey(d.Key))
 }
 
 // newRequest builds a read for the leased events, plus any events needed to verify reused keys (lookahead.go).
@@ -164,7 +165,7 @@ func (b *batch) receiveEvent(e *rheo.Event) bool {
 	}
 	d.Event = *e
 	b.received.events++
-	b.received.bytes += storekit.EventBytes(e)
+	b.received.bytes += storequery.EventBytes(e)
 	return !b.isFull(b.received.bytes)
 }
 
@@ -194,7 +195,7 @@ func (b *batch) findDelivery(partition int, sequence int64) *rheo.Delivery {
 
 // dropDeliveries removes a claim's deliveries in the given ranges, whose leases have been ended.
 func (b *batch) dropDeliveries(c *claim, ended []store.Range) {
-	c.deliveries = slices.DeleteFunc(b.deliveriesOf(c), func(d *rheo.Delivery) bool { return storekit.InRanges(ended, d.Lease.Sequence) })
+	c.deliveries = slices.DeleteFunc(b.deliveriesOf(c), func(d *rheo.Delivery) bool { return storeparts.InRanges(ended, d.Lease.Sequence) })
 }
 
 // readRanges rereads events that an earlier read didn't return, stopping early at the byte limit.
@@ -214,7 +215,7 @@ func (b *batch) countLeadingBytes() (bytes int) {
 			if !isRead(d) {
 				return bytes
 			}
-			bytes += storekit.EventBytes(&d.Event)
+			bytes += storequery.EventBytes(&d.Event)
 		}
 	}
 	return bytes

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"weak"
 
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // This file caches ledgers. The process that last changed a ledger is usually also the next to change it, and with a
@@ -24,7 +24,7 @@ import (
 // from the store may perform step 3 alone, without the lock.
 
 type ledgerCache struct {
-	swapLock storekit.Mutex
+	swapLock storeparts.Mutex
 	cached   atomic.Pointer[cachedRow] // the ledger as this process last saw it, or nil
 	isQueued atomic.Bool               // the partition is in the evictionQueue
 }
@@ -48,7 +48,7 @@ func newCachedRow(c *Change) *cachedRow {
 }
 
 func (r *cachedRow) newChange() *Change {
-	return &Change{Row: r.Row, NewVersion: storekit.RandomVersion()}
+	return &Change{Row: r.Row, NewVersion: storeparts.RandomVersion()}
 }
 
 // takeCached removes the partition's ledger from the cache and returns it, or nil if nothing is cached.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -41,8 +42,8 @@ type claim struct {
 	*Change
 
 	// Inputs.
-	log          storekit.PartitionLog // the log's bounds, filter matches and keys
-	rows         waiting.Source        // nil unless the claim needs events that are parked outside the ledger
+	log          storeparts.PartitionLog // the log's bounds, filter matches and keys
+	rows         waiting.Source          // nil unless the claim needs events that are parked outside the ledger
 	cursorBefore int64
 	claimKeys
 	keyCheck
@@ -115,7 +116,7 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 		settings.KeyOrdered = false
 		settings.MaxPerKey = 0
 	}
-	plan := storekit.NewFetch(r, settings, claimTime)
+	plan := storeparts.NewFetch(r, settings, claimTime)
 	storehook.TagClaim(plan, f.tag) // marks the fencing token as this process's
 	claims, lacksMatches := f.newClaims(s, plan)
 	a := attempt{expired: f.findExpired(s, claimTime), isIncomplete: lacksMatches}
@@ -154,10 +155,10 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 
 // newClaims returns one claim per ledger. lacksMatches is true if some partition has new events that haven't been
 // checked against the filter. A fetch for a possible poison message takes no new events, so it needs no matches.
-func (f *fetch) newClaims(s *step, plan *storekit.Fetch) (claims []claim, lacksMatches bool) {
+func (f *fetch) newClaims(s *step, plan *storeparts.Fetch) (claims []claim, lacksMatches bool) {
 	claims = make([]claim, len(s.ledgers))
 	for i, c := range s.ledgers {
-		log := storekit.PartitionLog{First: c.First, Last: c.Last, LateKeys: f.leasesBeforeKeys(), Skim: int64(f.countAhead())}
+		log := storeparts.PartitionLog{First: c.First, Last: c.Last, LateKeys: f.leasesBeforeKeys(), Skim: int64(f.countAhead())}
 		if plan.HasFilter() && !f.wantsSuspect() {
 			newAfter := max(c.Ledger.Cursor(), c.First-1)
 			hasNewEvents := newAfter < f.matches.findEnd(&c.Row)
@@ -171,7 +172,7 @@ func (f *fetch) newClaims(s *step, plan *storekit.Fetch) (claims []claim, lacksM
 
 // prepareRows sets up a reader for each claim that needs waiting rows. Reading rows can fail partway, and a failed
 // fetch must leave all of its ledgers unchanged, so if any claim needs rows, every claim works on a copy of its ledger.
-func (f *fetch) prepareRows(s *step, plan *storekit.Fetch, claims []claim) (err error) {
+func (f *fetch) prepareRows(s *step, plan *storeparts.Fetch, claims []claim) (err error) {
 	needsCopies := false
 	for i := range claims {
 		c := &claims[i]
@@ -216,7 +217,7 @@ func (f *fetch) findExpired(s *step, now time.Time) (partitions []int) {
 }
 
 // applyPlan leases events in c's ledger, in memory, and records the results in c.
-func (f *fetch) applyPlan(ctx context.Context, s *step, plan *storekit.Fetch, c *claim) error {
+func (f *fetch) applyPlan(ctx context.Context, s *step, plan *storeparts.Fetch, c *claim) error {
 	switch {
 	case c.rows != nil:
 		if err := f.claimWithRows(ctx, s, plan, c); err != nil {
@@ -243,7 +244,7 @@ func (f *fetch) applyPlan(ctx context.Context, s *step, plan *storekit.Fetch, c 
 
 // claimWithRows leases one partition's events from both its ledger and its waiting rows, and sets c.claimed and
 // c.Waiting.
-func (f *fetch) claimWithRows(ctx context.Context, s *step, plan *storekit.Fetch, c *claim) (err error) {
+func (f *fetch) claimWithRows(ctx context.Context, s *step, plan *storeparts.Fetch, c *claim) (err error) {
 	log := c.log
 	if c.keys != nil {
 		log.Keys = c.keys.copyKeys() // so that the key cache isn't locked during a round trip
@@ -288,7 +289,7 @@ func (f *fetch) keepWritten(s *step, a attempt) found {
 	b.endStep(s)
 	f.noteExhausted(b.claims)
 	for _, c := range b.claims {
-		storekit.AddClaimed(f.report, c.Partition, c.claimed)
+		storeparts.AddClaimed(f.report, c.Partition, c.claimed)
 		if len(c.claimed.Spans) > 0 {
 			result.batch = b
 			f.report.Ordering = string(s.config.ordering)

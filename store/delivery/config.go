@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -23,7 +24,7 @@ type config struct {
 	encoded  string // the stored JSON; empty until the first read
 	pause    storekit.Pause
 	ordering rheo.Ordering
-	settings storekit.Group
+	settings storeparts.Group
 	where    []store.Predicate // the filter
 	limits   store.Limits
 }
@@ -64,7 +65,7 @@ func (m *memory) useConfig(encoded string) (*config, error) {
 	}
 	c := &config{
 		encoded: encoded, pause: stored.Pause, ordering: stored.Ordering, where: where, limits: stored.Limits(),
-		settings: storekit.NewGroup(m.options.Name, m.options.Partitions, stored.GroupConfig),
+		settings: storeparts.NewGroup(m.options.Name, m.options.Partitions, stored.GroupConfig),
 	}
 	m.config.Store(c)
 	return c, nil

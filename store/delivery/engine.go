@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
 )
@@ -112,13 +113,13 @@ type partition struct {
 // NewGroup returns a group that uses the storage.
 func (e *Engine) NewGroup(s Storage, o Options) *Group {
 	if o.Clock == nil {
-		o.Clock = storekit.SystemClock()
+		o.Clock = storeparts.SystemClock()
 	}
 	m := &memory{options: o, eviction: &e.eviction, allPartitions: make([]int, o.Partitions), partitions: make([]partition, o.Partitions)}
 	m.tag = newTag()
 	for p := range m.partitions {
 		m.allPartitions[p] = p
-		m.partitions[p].swapLock = storekit.NewMutex()
+		m.partitions[p].swapLock = storeparts.NewMutex()
 	}
 	m.config.Store(new(config))
 	_, _ = m.useConfig(o.Config) // the first step that reads the configuration will report any error
@@ -137,7 +138,7 @@ func (g *Group) With(s Storage) *Group {
 // referring to an earlier stream with the same name.
 func (m *memory) checkPartitions(partitions []int) error {
 	if n := len(partitions); n > 0 && partitions[n-1] >= len(m.partitions) {
-		return storekit.ErrNoStream
+		return storeparts.ErrNoStream
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -55,7 +56,7 @@ func newDatabase(config rheo.GroupConfig) *database {
 	d := &database{now: time.Unix(1e9, 0)}
 	d.config = delivery.EncodeConfig(config, storekit.Pause{})
 	for p := range d.rows {
-		d.rows[p] = delivery.Row{Partition: p, Version: storekit.RandomVersion()}
+		d.rows[p] = delivery.Row{Partition: p, Version: storeparts.RandomVersion()}
 	}
 	return d
 }

@@ -7,9 +7,9 @@ import (
 	"testing/synctest"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 var faults = map[string]func(*database){
@@ -19,7 +19,7 @@ var faults = map[string]func(*database){
 	"cuts replies short":    func(d *database) { d.maxRows = 1 },
 	"conflicts": func(d *database) {
 		for p := range d.rows {
-			d.rows[p].Version = storekit.RandomVersion()
+			d.rows[p].Version = storeparts.RandomVersion()
 		}
 	},
 	"loses one commit":   func(d *database) { d.goBack(1) },
@@ -89,7 +89,7 @@ func (s *scene) play(a, b process) (calls int) {
 				s.Errorf("event %d of partition %d has reached no handler", e.Sequence, p)
 			}
 		}
-		l, err := storekit.DecodeLedger(s.db.rows[p].Encoded, 0, p)
+		l, err := storeparts.DecodeLedger(s.db.rows[p].Encoded, 0, p)
 		if err != nil || l.Missed() > 0 || l.Frontier() != int64(len(log)) {
 			s.Errorf("partition %d has %d events, and the ledger is %+v, %v", p, len(log), l, err)
 		}

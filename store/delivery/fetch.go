@@ -10,7 +10,6 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A fetch obtains ledgers, leases events in them (claim.go), and then reads those events (batch.go). Since all
@@ -41,8 +40,8 @@ type fetchHistory struct {
 	fetchCount atomic.Uint64               // rotates the partition that a fetch starts with
 	isIdle     atomic.Bool                 // the last fetch found nothing
 	onlySkips  atomic.Bool                 // the last fetch that made progress only skipped events
-	lastPoll   storekit.LastLook           // limits how long fetches rely on cached ledgers without a poll
-	sizes      storekit.EventSizes         // the mean event size, for converting MaxBytes to a count
+	lastPoll   storeparts.LastLook         // limits how long fetches rely on cached ledgers without a poll
+	sizes      storeparts.EventSizes       // the mean event size, for converting MaxBytes to a count
 	keyGuess   keyGuess                    // whether the next fetch may ignore keys
 	unreturned storeparts.UnreturnedLeases // leases that reached no consumer; a later fetch ends them
 }
@@ -86,7 +85,7 @@ func (r found) then(next found) found {
 func (e *Engine) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	var report store.FetchReport
 	deliveries, err := withGroup(ctx, e, r.Stream, r.Group, func(g *Group) ([]*rheo.Delivery, error) {
-		if err := storekit.CheckGroupID(r.GroupID, g.options.ID); err != nil {
+		if err := storeparts.CheckGroupID(r.GroupID, g.options.ID); err != nil {
 			return nil, err
 		}
 		if err := g.unreturned.Release(ctx, g.settleUnreturned); err != nil {

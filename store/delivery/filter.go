@@ -3,6 +3,7 @@ package delivery
 import (
 	"context"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -37,7 +38,7 @@ func (f *fetch) matchFilter(ctx context.Context, config *config, rows []Row) err
 		r := &rows[i]
 		newAfter := max(r.Cursor, r.First-1)
 		if newAfter < r.Last {
-			ranges = append(ranges, Range{r.Partition, newAfter + 1, min(r.Last, newAfter+storekit.MaxSelected)})
+			ranges = append(ranges, Range{r.Partition, newAfter + 1, min(r.Last, newAfter+storeparts.MaxSelected)})
 		}
 	}
 	if len(ranges) == 0 {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
@@ -142,7 +143,7 @@ func newSimulatedDatabase(f *fleet) *simulatedDatabase {
 		l.Load(runs)
 		db.rows = append(db.rows, delivery.Row{Partition: p, First: 1, Last: fleetBacklog})
 		db.locks = append(db.locks, make(chan struct{}, 1))
-		db.write(&delivery.Change{Row: delivery.Row{Partition: p, Ledger: l}, NewVersion: storekit.RandomVersion()})
+		db.write(&delivery.Change{Row: delivery.Row{Partition: p, Ledger: l}, NewVersion: storeparts.RandomVersion()})
 	}
 	return db
 }

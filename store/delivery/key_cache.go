@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file caches the keys of a group's unfinished events in one partition. With OrderingKey or MaxPerKey, every fetch
@@ -26,7 +26,7 @@ import (
 
 type keyCache struct {
 	mu      sync.Mutex
-	known   storekit.KeyMemory
+	known   storeparts.KeyMemory
 	version int64 // the ledger version for which the keys are known to be right
 	newest  eventIdentity
 }
@@ -91,7 +91,7 @@ func (k *keyCache) followVersion(before, after int64) {
 }
 
 // findMissing returns the events whose keys the fetch needs but the cache lacks. It also evicts finished events.
-func (k *keyCache) findMissing(plan *storekit.Fetch, l *ledger.Ledger, log storekit.PartitionLog) []store.Range {
+func (k *keyCache) findMissing(plan *storeparts.Fetch, l *ledger.Ledger, log storeparts.PartitionLog) []store.Range {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return plan.Missing(&k.known, l, log)
@@ -125,7 +125,7 @@ func (k *keyCache) confirm(deliveries []*rheo.Delivery) bool {
 }
 
 // applyPlan leases events in a ledger, using the cached keys.
-func (k *keyCache) applyPlan(plan *storekit.Fetch, l *ledger.Ledger, log storekit.PartitionLog) ledger.Claimed {
+func (k *keyCache) applyPlan(plan *storeparts.Fetch, l *ledger.Ledger, log storeparts.PartitionLog) ledger.Claimed {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	log.Keys = &k.known
@@ -133,7 +133,7 @@ func (k *keyCache) applyPlan(plan *storekit.Fetch, l *ledger.Ledger, log storeki
 }
 
 // copyKeys returns a copy of the keys, which the caller can use during a round trip without holding the mutex.
-func (k *keyCache) copyKeys() *storekit.KeyMemory {
+func (k *keyCache) copyKeys() *storeparts.KeyMemory {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.known.Clone()
@@ -154,7 +154,7 @@ func (k *keyCache) clone() *keyCache {
 // Suppose that we read the keys of the open events and of the new events 901 to 950, and then lost the race to a fetch
 // that moved the cursor to 920. That fetch has opened 901 to 920, and the next new event is 921, so we have every key.
 // Only a group with waiting rows needs a closer look, because the fetch may also have loaded event 300 from them.
-func (k *keyCache) covers(plan *storekit.Fetch, l *ledger.Ledger, log storekit.PartitionLog) bool {
+func (k *keyCache) covers(plan *storeparts.Fetch, l *ledger.Ledger, log storeparts.PartitionLog) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	reachesPastCursor := l.Cursor() < k.newest.sequence

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // This file supplies event keys for groups with OrderingKey or MaxPerKey. A claim needs the key of every unfinished
@@ -38,7 +38,7 @@ type claimKeys struct {
 }
 
 // assignKeys gives each claim its keys, reusing those from an earlier step if they cover every claim.
-func (f *fetch) assignKeys(ctx context.Context, reader Reader, plan *storekit.Fetch, claims []claim) error {
+func (f *fetch) assignKeys(ctx context.Context, reader Reader, plan *storeparts.Fetch, claims []claim) error {
 	if !f.keysRead.coversClaims(plan, claims) {
 		return f.learnKeys(ctx, reader, plan, claims)
 	}
@@ -56,7 +56,7 @@ func (f *fetch) leasesBeforeKeys() bool { return f.options.LateKeys && !f.isShar
 // learnKeys gives each claim a cache that has all the keys it needs. It uses a single read for all partitions, because
 // other processes may be waiting for the fetch's locks. The same read validates any doubtful caches; if a cache fails,
 // learnKeys drops it and starts over.
-func (f *fetch) learnKeys(ctx context.Context, reader Reader, plan *storekit.Fetch, claims []claim) error {
+func (f *fetch) learnKeys(ctx context.Context, reader Reader, plan *storeparts.Fetch, claims []claim) error {
 	toCheck := f.assignKeyCaches(claims)
 	ranges := listKeysToRead(plan, claims, toCheck)
 	if f.isShared() {
@@ -118,7 +118,7 @@ func (f *fetch) assignKeyCaches(claims []claim) (toCheck map[int]eventIdentity) 
 func (f *fetch) dropKeyCache(c *claim) { f.partitions[c.Partition].keys.CompareAndSwap(c.keys, nil) }
 
 // listKeysToRead returns the events whose keys aren't cached, plus the events in toCheck.
-func listKeysToRead(plan *storekit.Fetch, claims []claim, toCheck map[int]eventIdentity) []Range {
+func listKeysToRead(plan *storeparts.Fetch, claims []claim, toCheck map[int]eventIdentity) []Range {
 	var missing []Range
 	for i := range claims {
 		c := &claims[i]

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // A fetch that loses the race for a ledger retries a few events further on. Reading the log again at that point would
@@ -48,7 +48,7 @@ func (f *fetch) saveKeysForReuse(c *claim) {
 	}
 }
 
-func (k reusableKeys) coversClaims(plan *storekit.Fetch, claims []claim) bool {
+func (k reusableKeys) coversClaims(plan *storeparts.Fetch, claims []claim) bool {
 	for i := range claims {
 		c := &claims[i]
 		saved := k[c.Partition]

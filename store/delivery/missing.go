@@ -4,9 +4,9 @@ import (
 	"context"
 	"math"
 
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
@@ -64,7 +64,7 @@ func (b *batch) findUnread() (unread []Range) {
 			if b.isFull(bytes) {
 				return unread
 			}
-			bytes += storekit.EventBytes(&d.Event)
+			bytes += storequery.EventBytes(&d.Event)
 			if !isRead(d) {
 				unread = extendRanges(unread, Range{c.Partition, d.Lease.Sequence, d.Lease.Sequence})
 			}

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file moves acknowledgements from users' transactions into ledgers. A transaction that locked a ledger would
@@ -27,7 +27,7 @@ type claimMarker interface {
 }
 
 // markClaim lets the storage set its bit in the fencing token, which must not change afterwards.
-func (f *fetch) markClaim(plan *storekit.Fetch) {
+func (f *fetch) markClaim(plan *storeparts.Fetch) {
 	if marker, ok := f.storage.(claimMarker); ok {
 		storehook.MarkClaim(plan, marker.MarksClaim(f.request.Max))
 	}

@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // notingStorage keeps the acknowledgements of transactions as notes, and removes them with the write that applies them.
@@ -23,7 +23,7 @@ func (n *notingStorage) Load(ctx context.Context, q *delivery.Query) (delivery.S
 	for i := range s.Rows {
 		r := &s.Rows[i]
 		for _, note := range n.notes[r.Partition] {
-			if storekit.InRanges(delivery.RangesIn(q.Notes, r.Partition), note.Sequence) {
+			if storeparts.InRanges(delivery.RangesIn(q.Notes, r.Partition), note.Sequence) {
 				r.Notes = append(r.Notes, note)
 			}
 		}

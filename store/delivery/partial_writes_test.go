@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A call that changes several ledgers may take several writes. It must reach every ledger, and if it fails after one
@@ -20,7 +20,7 @@ import (
 
 func (d *database) readLedger(t *testing.T, partition int) *ledger.Ledger {
 	t.Helper()
-	l, err := storekit.DecodeLedger(d.rows[partition].Encoded, d.rows[partition].Cursor, partition)
+	l, err := storeparts.DecodeLedger(d.rows[partition].Encoded, d.rows[partition].Cursor, partition)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func (r *refusingSwapper) Swap(ctx context.Context, w *delivery.Write) error {
 	for _, c := range w.Changes {
 		if r.refusals[c.Partition] > 0 {
 			r.refusals[c.Partition]--
-			r.rows[c.Partition].Version = storekit.RandomVersion()
+			r.rows[c.Partition].Version = storeparts.RandomVersion()
 		}
 	}
 	return r.swapper.Swap(ctx, w)

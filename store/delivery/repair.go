@@ -3,8 +3,8 @@ package delivery
 import (
 	"context"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file runs a repair, such as an operator's replay or a consumer's Wake, on a group's ledgers. repair_actions.go
@@ -21,11 +21,11 @@ import (
 // rounds stay stored and the error is [rheo.ErrAmbiguous].
 func (e *Engine) Repair(ctx context.Context, r store.RepairRequest) (int64, error) {
 	return withGroup(ctx, e, r.Stream, r.Group, func(g *Group) (total int64, err error) {
-		q := newRepairQuery(storekit.RepairPartitions(r, len(g.partitions)))
+		q := newRepairQuery(storeparts.RepairPartitions(r, len(g.partitions)))
 		q.Dead = selectDeadLetters(r, q.Partitions)
 		hasWritten := false
 		for len(q.Partitions) > 0 {
-			results := make([]storekit.Repaired, len(g.partitions)) // by partition
+			results := make([]storeparts.Repaired, len(g.partitions)) // by partition
 			err := g.updateLedgers(ctx, q, func(ctx context.Context, s *step) error { return g.repairLedgers(ctx, s, r, results) })
 			if err != nil {
 				return 0, markAmbiguous(err, hasWritten)
@@ -42,18 +42,18 @@ func (e *Engine) Repair(ctx context.Context, r store.RepairRequest) (int64, erro
 
 // selectDeadLetters returns the ranges whose dead letters the store must read for a repair.
 func selectDeadLetters(r store.RepairRequest, partitions []int) (ranges []Range) {
-	if !storekit.ConcernsDeadLetters(r.Action) {
+	if !storeparts.ConcernsDeadLetters(r.Action) {
 		return nil
 	}
 	for _, p := range partitions {
-		for _, selected := range storekit.RepairRanges(r, p) {
+		for _, selected := range storeparts.RepairRanges(r, p) {
 			ranges = append(ranges, Range{p, selected.From, selected.To})
 		}
 	}
 	return ranges
 }
 
-func listRemaining(results []storekit.Repaired) (partitions []int, ranges map[int][]store.Range) {
+func listRemaining(results []storeparts.Repaired) (partitions []int, ranges map[int][]store.Range) {
 	ranges = make(map[int][]store.Range)
 	for p := range results {
 		if len(results[p].Rest) > 0 {
@@ -71,11 +71,11 @@ func newRepairQuery(partitions []int) Query {
 }
 
 // repairLedgers repairs copies of the step's ledgers, and sets each partition's result.
-func (g *Group) repairLedgers(ctx context.Context, s *step, r store.RepairRequest, results []storekit.Repaired) error {
+func (g *Group) repairLedgers(ctx context.Context, s *step, r store.RepairRequest, results []storeparts.Repaired) error {
 	s.write.Wakes = true
 	for _, c := range s.ledgers {
-		ranges := storekit.RepairRanges(r, c.Partition)
-		if storekit.ConcernsDeadLetters(r.Action) {
+		ranges := storeparts.RepairRanges(r, c.Partition)
+		if storeparts.ConcernsDeadLetters(r.Action) {
 			ranges = c.Dead // the dead letters that the store found in those ranges
 		}
 		repaired, err := g.repairLedger(ctx, s, c, &r, ranges)

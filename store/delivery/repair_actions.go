@@ -7,24 +7,24 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
 // This file applies a repair to one partition's ledger and waiting rows.
 //
-// To add an action, add a case to repairLedger or [storekit.Repair], to pgstore's repair_events.sql or
+// To add an action, add a case to repairLedger or [storeparts.Repair], to pgstore's repair_events.sql or
 // repair_queued.sql, and to redisstore's scripts. An action must do a bounded amount of work and return the remaining
 // ranges in Repaired.Rest, so that repair.go calls it again. It works on a copy of the ledger, which it may leave half
 // changed after an error.
 
 // repairLedger replaces c's ledger with a repaired copy.
-func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.RepairRequest, ranges []store.Range) (storekit.Repaired, error) {
+func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.RepairRequest, ranges []store.Range) (storeparts.Repaired, error) {
 	rows, err := s.rowsOf(c)
 	if err != nil {
-		return storekit.Repaired{}, err
+		return storeparts.Repaired{}, err
 	}
 	c.Ledger = c.Ledger.Clone()
 	reopensEvents := len(ranges) > 0 && (r.Action == store.Replay || r.Action == store.Redrive)
@@ -40,24 +40,24 @@ func (m *memory) repairLedger(ctx context.Context, s *step, c *Change, r *store.
 		// leaves all the ranges for the next round.
 		moved, err := waiting.MakeRoom(ctx, c.Ledger, m.newRowStorage(s.reader, c.Partition, rows), s.config.settings.KeyOrdered, s.now.UnixMicro())
 		if moved != nil || err != nil {
-			return storekit.Repaired{Waiting: moved, Rest: ranges}, err
+			return storeparts.Repaired{Waiting: moved, Rest: ranges}, err
 		}
 	}
 	// No new event may overtake a redriven one in an ordered partition, so a due time would gain nothing, and would stop
 	// the group's counts from showing that the events wait for each other. The ranges contain only dead letters.
 	if r.Action == store.Redrive && s.config.settings.Ordered {
-		return storekit.Repair(c.Ledger, store.Replay, ranges, c.Last)
+		return storeparts.Repair(c.Ledger, store.Replay, ranges, c.Last)
 	}
 	if r.Action == store.Redrive && rows != nil {
 		return m.redrive(ctx, s, c, rows, ranges)
 	}
 	// Passing c.Last stops Replay and Redrive at the end of the log.
-	return storekit.RepairWithRows(ctx, c.Ledger, rows, r.Action, ranges, c.Last)
+	return storeparts.RepairWithRows(ctx, c.Ledger, rows, r.Action, ranges, c.Last)
 }
 
 // redrive reopens dead letters. They normally stay in the ledger, which is much cheaper than a waiting row for each.
-func (m *memory) redrive(ctx context.Context, s *step, c *Change, rows waiting.Source, ranges []store.Range) (storekit.Repaired, error) {
-	repaired, err := storekit.Repair(c.Ledger, store.Redrive, ranges, c.Last)
+func (m *memory) redrive(ctx context.Context, s *step, c *Change, rows waiting.Source, ranges []store.Range) (storeparts.Repaired, error) {
+	repaired, err := storeparts.Repair(c.Ledger, store.Redrive, ranges, c.Last)
 	if err != nil {
 		return repaired, err
 	}
@@ -76,19 +76,19 @@ func (m *memory) redrive(ctx context.Context, s *step, c *Change, rows waiting.S
 		return repaired, nil
 	}
 	storage := m.newRowStorage(s.reader, c.Partition, rows)
-	reopened := storekit.LedgerRanges(repaired.Removed)
+	reopened := storeparts.LedgerRanges(repaired.Removed)
 	repaired.Waiting, err = waiting.ParkRedriven(ctx, c.Ledger, storage, reopened, maxRows, s.config.settings.KeyOrdered, s.now.UnixMicro())
 	return repaired, err
 }
 
 // giveUpInFlight implements [store.GiveUpInFlight] by dead-lettering the unfinished events in the ranges. An event with
 // a valid lease is dead-lettered only after its handler has stopped.
-func giveUpInFlight(ctx context.Context, l *ledger.Ledger, source waiting.Source, ranges []store.Range, now time.Time) (storekit.Repaired, error) {
-	repaired, err := storekit.RepairWithRows(ctx, l, source, store.GiveUp, ranges, l.Cursor())
+func giveUpInFlight(ctx context.Context, l *ledger.Ledger, source waiting.Source, ranges []store.Range, now time.Time) (storeparts.Repaired, error) {
+	repaired, err := storeparts.RepairWithRows(ctx, l, source, store.GiveUp, ranges, l.Cursor())
 	if err != nil {
-		return storekit.Repaired{}, err
+		return storeparts.Repaired{}, err
 	}
-	stopping, dead := l.GiveUpLeases(storekit.LedgerRanges(ranges), now.UnixMicro())
+	stopping, dead := l.GiveUpLeases(storeparts.LedgerRanges(ranges), now.UnixMicro())
 	repaired.Count += stopping
 	for _, d := range dead {
 		repaired.Count += d.To - d.From + 1
@@ -100,12 +100,12 @@ func giveUpInFlight(ctx context.Context, l *ledger.Ledger, source waiting.Source
 
 // wakeKeys implements a [store.Wake] for specific keys, making their events due if a circuit breaker deferred them. It
 // rewrites only those keys' rows.
-func wakeKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys []string, ranges []store.Range) (storekit.Repaired, error) {
+func wakeKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys []string, ranges []store.Range) (storeparts.Repaired, error) {
 	var woken int64
-	w, remaining, err := waiting.EditLanes(ctx, l, source, listLanes(keys), storekit.LedgerRanges(ranges), func(part []ledger.Range) {
+	w, remaining, err := waiting.EditLanes(ctx, l, source, listLanes(keys), storeparts.LedgerRanges(ranges), func(part []ledger.Range) {
 		woken = l.Wake(part)
 	})
-	repaired := storekit.Repaired{Count: woken, Waiting: w}
+	repaired := storeparts.Repaired{Count: woken, Waiting: w}
 	for _, r := range remaining {
 		repaired.Rest = append(repaired.Rest, store.Range(r))
 	}
@@ -116,13 +116,13 @@ func wakeKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys
 // keys, it pages through all lanes in the order in which they are due. To reuse the loop in repair.go, it treats the
 // range as a page cursor: ranges[0].From is the due time at which this page starts, and the result's Rest has the time
 // for the next page.
-func openKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys []string, ranges []store.Range, now time.Time) (storekit.Repaired, error) {
+func openKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys []string, ranges []store.Range, now time.Time) (storeparts.Repaired, error) {
 	if len(ranges) == 0 {
-		return storekit.Repaired{}, nil
+		return storeparts.Repaired{}, nil
 	}
 	fromTurn := ranges[0].From
 	w, opened, nextTurn, err := waiting.OpenLanes(ctx, l, source, listLanes(keys), fromTurn, now.UnixMicro())
-	repaired := storekit.Repaired{Count: opened, Waiting: w}
+	repaired := storeparts.Repaired{Count: opened, Waiting: w}
 	hasMorePages := nextTurn != 0
 	if hasMorePages {
 		repaired.Rest = []store.Range{{From: nextTurn, To: math.MaxInt64}}
@@ -135,7 +135,7 @@ func openKeys(ctx context.Context, l *ledger.Ledger, source waiting.Source, keys
 func listLanes(keys []string) []int64 {
 	lanes := make([]int64, len(keys))
 	for i, key := range keys {
-		lanes[i] = int64(storekit.HashKey(key))
+		lanes[i] = int64(storeparts.HashKey(key))
 	}
 	slices.Sort(lanes)
 	return slices.Compact(lanes)

@@ -6,9 +6,9 @@ import (
 	"math"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
@@ -24,7 +24,7 @@ import (
 // Seek implements [rheo.Store]. The group continues in partition p after the sequence after[p].
 func (e *Engine) Seek(ctx context.Context, stream, group string, after []int64) error {
 	return e.changeGroup(ctx, stream, group, func(g *Group) error {
-		if err := storekit.CheckPartitions(len(after), len(g.partitions)); err != nil {
+		if err := storeparts.CheckPartitions(len(after), len(g.partitions)); err != nil {
 			return err
 		}
 		q := newRepairQuery(g.allPartitions)
@@ -64,6 +64,6 @@ func (s *step) moveLedger(ctx context.Context, c *Change, after int64) (*ledger.
 	if err != nil && !isUnreadable {
 		return nil, err
 	}
-	err = moved.ReopenEach(storekit.LedgerRanges(storekit.RangesOf(retained)), 0)
+	err = moved.ReopenEach(storeparts.LedgerRanges(storeparts.RangesOf(retained)), 0)
 	return moved, err
 }

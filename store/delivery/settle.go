@@ -5,11 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
-// This file settles and renews leases. Each call turns its request into a storekit plan, and gives changeLeases
+// This file settles and renews leases. Each call turns its request into a storeparts plan, and gives changeLeases
 // (swap_leases.go) a function that applies the plan to the ledgers. After a conflict with another process, that
 // function runs again on the newer ledger, and the plan overwrites its earlier results.
 //
@@ -38,7 +38,7 @@ func (g *Group) settleLeases(ctx context.Context, r store.SettleRequest, flush d
 			return nil, err
 		}
 	}
-	plan := storekit.NewSettle(r, storekit.Group{Partitions: len(g.partitions)}, now)
+	plan := storeparts.NewSettle(r, storeparts.Group{Partitions: len(g.partitions)}, now)
 	settlement := leaseChange{query: Query{Partitions: plan.Partitions()}}
 	for i := range r.Settlements {
 		s := &r.Settlements[i]
@@ -50,7 +50,7 @@ func (g *Group) settleLeases(ctx context.Context, r store.SettleRequest, flush d
 			settlement.query.TakesLeases = true // stops the handler's transaction from committing if it is still open
 		}
 	}
-	wakes := storekit.MakesAvailable(r.Settlements) // whether to notify waiting consumers
+	wakes := storeparts.MakesAvailable(r.Settlements) // whether to notify waiting consumers
 	settlement.edit = func(_ context.Context, s *step) error {
 		s.write.FlushLater = flush == flushLater
 		s.write.Wakes = wakes
@@ -74,7 +74,7 @@ func (e *Engine) Renew(ctx context.Context, r store.RenewRequest) ([]error, erro
 		if err != nil {
 			return nil, err
 		}
-		plan := storekit.NewRenew(r, storekit.Group{Partitions: len(g.partitions)}, now)
+		plan := storeparts.NewRenew(r, storeparts.Group{Partitions: len(g.partitions)}, now)
 		renewal := leaseChange{query: Query{Partitions: plan.Partitions()}, isUrgent: true}
 		for i := range r.Leases {
 			renewal.addLease(&r.Leases[i])

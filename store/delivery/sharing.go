@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file works out from the ledgers how many processes share a group and whether they are keeping up. Consumers use
@@ -64,7 +64,7 @@ type sharing struct {
 
 // describeSharing counts the other processes and the remaining events in the ledgers. Call it after the claims have
 // run.
-func (f *fetch) describeSharing(plan *storekit.Fetch, claims []claim) sharing {
+func (f *fetch) describeSharing(plan *storeparts.Fetch, claims []claim) sharing {
 	if f.swapper == nil || len(claims) == 0 {
 		return sharing{}
 	}

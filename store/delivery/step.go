@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file runs a step, which reads some ledgers, lets the caller edit them in memory, and writes them back. Since
@@ -98,7 +98,7 @@ func (g *Group) loadStep(ctx context.Context, q *Query) (*step, error) {
 func (g *Group) newStep(q *Query, snapshot *Snapshot) (*step, error) {
 	isFetch := q.Due != nil
 	if !isFetch && len(snapshot.Rows) < len(q.Partitions) { // only a fetch may get fewer ledgers than it asked for
-		return nil, storekit.ErrNoGroup
+		return nil, storeparts.ErrNoGroup
 	}
 	config, err := g.useConfig(snapshot.Config)
 	if err != nil {

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
@@ -147,7 +147,7 @@ type Due struct {
 // partitions at once, because if it took one at a time, the first would have new events again before the last was done.
 func (d *Due) stepSize() int {
 	if d.expectsToSkip {
-		return storekit.MaxSelected
+		return storeparts.MaxSelected
 	}
 	return d.Max
 }
@@ -280,7 +280,7 @@ type Change struct {
 // NewChange returns a change that starts from the row's ledger, with any notes in the row applied to it.
 func NewChange(r Row) (c *Change, err error) {
 	if r.Ledger == nil {
-		if r.Ledger, err = storekit.DecodeLedger(r.Encoded, r.Cursor, r.Partition); err != nil {
+		if r.Ledger, err = storeparts.DecodeLedger(r.Encoded, r.Cursor, r.Partition); err != nil {
 			return nil, err
 		}
 	}
@@ -291,7 +291,7 @@ func NewChange(r Row) (c *Change, err error) {
 		}
 		r.Ledger.Settle(acks, 0)
 	}
-	return &Change{Row: r, NewVersion: storekit.RandomVersion(), isChanged: len(r.Notes) > 0}, nil
+	return &Change{Row: r, NewVersion: storeparts.RandomVersion(), isChanged: len(r.Notes) > 0}, nil
 }
 
 // SelectEach implements [Storage.Select]. The walk function yields a range's events in order, and may omit events that
@@ -301,7 +301,7 @@ func SelectEach(
 ) (selections []*ledger.Selection, err error) {
 	selections = make([]*ledger.Selection, len(ranges))
 	for i, r := range ranges {
-		if selections[i], err = storekit.Select(where, r.From-1, r.To, limit, walk(r)); err != nil {
+		if selections[i], err = storeparts.Select(where, r.From-1, r.To, limit, walk(r)); err != nil {
 			return nil, err
 		}
 	}

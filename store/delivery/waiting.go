@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
@@ -36,7 +36,7 @@ func (m *memory) newRowStorage(reader Reader, partition int, rows waiting.Source
 			ranges[i] = Range{partition, r.From, r.To}
 		}
 		return readAll(ctx, reader, ReadRequest{Ranges: ranges, KeysOnly: true, Receive: func(e *rheo.Event) bool {
-			receive(e.Sequence, storekit.HashKey(e.Key))
+			receive(e.Sequence, storeparts.HashKey(e.Key))
 			return true
 		}})
 	}

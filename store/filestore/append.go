@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 	"go.etcd.io/bbolt"
@@ -28,7 +30,7 @@ func (f *fileStore) Append(ctx context.Context, r store.AppendRequest, events []
 	defer f.endCall()
 	s, err := d.findStream(r.Stream)
 	if err == nil {
-		err = storekit.CheckPartitions(r.Partitions, len(s.partitions))
+		err = storeparts.CheckPartitions(r.Partitions, len(s.partitions))
 	}
 	if err != nil {
 		return nil, 0, err
@@ -167,7 +169,7 @@ func (a *appendCall) dropRepeated(part *appendPart) {
 
 func (a *appendCall) copyRepeated() {
 	for _, r := range a.repeated {
-		a.stored[r.item] = storekit.CloneEvent(&a.stored[r.first])
+		a.stored[r.item] = storequery.CloneEvent(&a.stored[r.first])
 	}
 	a.duplicates += len(a.repeated)
 }
@@ -310,7 +312,7 @@ func (b *batch) checkExpected(p *partition, r store.AppendRequest) error {
 			return nil
 		}
 	}
-	return storekit.UnexpectedLast(p.number, want, last)
+	return storeparts.UnexpectedLast(p.number, want, last)
 }
 
 func (part *appendPart) hasStoredID(tx *bbolt.Tx) (bool, error) {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Someone with a damaged file needs to know which file it is, where the damage is and what to do. The decoding
@@ -27,7 +27,7 @@ var (
 func (db *database) damageError(cause error, format string, args ...any) error {
 	location := fmt.Sprintf(format, args...)
 	if errors.Is(cause, errNewer) || errors.Is(cause, ledger.ErrVersion) {
-		return storekit.NewerVersionError(fmt.Errorf("%s, in %s: %w", db.path, location, cause))
+		return storeparts.NewerVersionError(fmt.Errorf("%s, in %s: %w", db.path, location, cause))
 	}
 	return fmt.Errorf("%w: %s is damaged, in %s; restore the directory from a backup: %w", rheo.ErrRefused, db.path, location, cause)
 }
@@ -52,7 +52,7 @@ func fileError(path, format string, args ...any) error {
 }
 
 func newerFormatError(path string, version, known int) error {
-	return storekit.NewerVersionError(fmt.Errorf("%s has format %d, and this program reads up to %d: %w", path, version, known, errNewer))
+	return storeparts.NewerVersionError(fmt.Errorf("%s has format %d, and this program reads up to %d: %w", path, version, known, errNewer))
 }
 
 // ioError returns the error for a file operation that failed without changing anything.

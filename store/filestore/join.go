@@ -17,7 +17,6 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Only one process can open a directory, but people want to inspect it while their service is running. A tool therefore
@@ -51,7 +50,7 @@ type joinedStore struct {
 	local      *fileStore // open only if this process is the owner
 	timeout    time.Duration
 	hasService atomic.Bool // a service has owned the directory, so leave it free for a restart
-	life       storekit.Lifetime
+	life       storeparts.Lifetime
 	releasedAt atomic.Int64 // when releasePages last ran, in Unix nanoseconds
 }
 
@@ -192,7 +191,7 @@ func (j *joinedStore) Notify(stream string) (wakeups <-chan struct{}, stop func(
 	wakeups, unwatch := j.local.Notify(stream)
 	ctx, cancel := context.WithCancel(j.life.Context())
 	j.life.Go(func() {
-		failures := storekit.NewListenerLog(nil)
+		failures := storeparts.NewListenerLog(nil)
 		failures.Reconnect(ctx, func(ctx context.Context) error { return j.relayNotifications(ctx, stream, failures) })
 	})
 	return wakeups, func() {
@@ -203,7 +202,7 @@ func (j *joinedStore) Notify(stream string) (wakeups <-chan struct{}, stop func(
 
 // relayNotifications relays the owner's notifications to this process's watchers, until ctx is cancelled or the
 // connection is lost.
-func (j *joinedStore) relayNotifications(ctx context.Context, stream string, failures *storekit.FailureLog) error {
+func (j *joinedStore) relayNotifications(ctx context.Context, stream string, failures *storeparts.FailureLog) error {
 	conn, err := j.findOwner(ctx)
 	if err != nil {
 		return err

@@ -10,9 +10,9 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Rate limits and throttles must survive a restart, so their usage is stored in the database. This file only reads the
@@ -137,7 +137,7 @@ func (d *directory) findLimitGroup(name store.LimitGroup) (*group, error) {
 	if err != nil {
 		return nil, err
 	}
-	return g, storekit.CheckGroupID(name.GroupID, g.identity)
+	return g, storeparts.CheckGroupID(name.GroupID, g.identity)
 }
 
 // ReadLimits implements [store.LimitKeeper].

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 	"go.etcd.io/bbolt"
 )
 
@@ -139,7 +139,7 @@ func (b *batch) unindexKeys(p *partition, log *bbolt.Bucket, r store.Range) erro
 	return nil
 }
 
-func (s source) LocateKeys(ctx context.Context, partition int, lookup storekit.KeyLookup) (sequences []int64, err error) {
+func (s source) LocateKeys(ctx context.Context, partition int, lookup storequery.KeyLookup) (sequences []int64, err error) {
 	p := s.partitions[partition]
 	err = s.db.view(func(tx *bbolt.Tx) error {
 		index, err := findBucket(tx, p.keys)
@@ -163,7 +163,7 @@ func (s source) LocateKeys(ctx context.Context, partition int, lookup storekit.K
 
 // locateKey returns the sequence numbers of one key's events. It also verifies the checksums of the entries just before
 // and after the matches, because a damaged entry could appear to belong to another key.
-func (p *partition) locateKey(cursor *bbolt.Cursor, key string, lookup *storekit.KeyLookup) (sequences []int64, err error) {
+func (p *partition) locateKey(cursor *bbolt.Cursor, key string, lookup *storequery.KeyLookup) (sequences []int64, err error) {
 	from := encodeKeyEntry(key, lookup.First)
 	end := encodeKeyEntry(key, lookup.Last+1)
 	var k, v []byte

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 	"go.etcd.io/bbolt"
 )
 
@@ -126,7 +126,7 @@ func (f *fileStore) withStream(ctx context.Context, name string, partitions int,
 	defer f.endCall()
 	s, err := d.findStream(name)
 	if err == nil {
-		err = storekit.CheckPartitions(partitions, len(s.partitions))
+		err = storeparts.CheckPartitions(partitions, len(s.partitions))
 	}
 	if err != nil {
 		return err
@@ -169,7 +169,7 @@ func (b *batch) changeSchedule(s *stream, change func(*schedule) error) error {
 func (f *fileStore) Schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
 	size := 0
 	for i := range events {
-		size += storekit.ScheduledBytes(&events[i])
+		size += storeparts.ScheduledBytes(&events[i])
 	}
 	return f.withStream(ctx, r.Stream, r.Partitions, func(d *directory, s *stream) error {
 		return d.committer.commit(ctx, size, func(b *batch) error {
@@ -283,7 +283,7 @@ func (b *batch) stageScheduled(a *appendCall, events []*rheo.ScheduledEvent) err
 
 // Scheduled implements [rheo.Scheduler].
 func (f *fileStore) Scheduled(ctx context.Context, r store.ScheduledRequest) ([]rheo.ScheduledEvent, error) {
-	page := storekit.ScheduledPage{Request: r}
+	page := storeparts.ScheduledPage{Request: r}
 	err := f.withStream(ctx, r.Stream, 0, func(d *directory, s *stream) error {
 		return d.viewSchedule(s, func(sc *schedule) error {
 			cursor := sc.byTime.Cursor()

@@ -7,8 +7,8 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 	"go.etcd.io/bbolt"
 )
 
@@ -67,7 +67,7 @@ func (l searchLog) StreamID() string { return l.identity }
 func (l searchLog) MeasuresCheaply() bool { return false }
 
 func (l searchLog) HasIndexFor(ctx context.Context, r store.QueryRequest) (hasIndex bool, err error) {
-	plan := storekit.PlanQuery(r, 0)
+	plan := storequery.PlanQuery(r, 0)
 	err = l.withStream(ctx, func(_ *directory, s *stream) error {
 		hasIndex = s.config.Load().IndexKeys && plan.Keys() != nil
 		return nil

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 	"go.etcd.io/bbolt"
 )
 
@@ -75,7 +75,7 @@ type stream struct {
 	createdAt     time.Time
 	partitions    []*partition
 	groups        sync.Map // name → *group
-	watchers      *storekit.Hub
+	watchers      *storeparts.Hub
 	isDeleted     atomic.Bool // set as soon as the deletion is staged
 	retainedAfter []byte      // the last key that dropRetained examined; only the committer uses it
 }
@@ -84,7 +84,7 @@ type stream struct {
 // before changing the stream.
 func (s *stream) checkExists() error {
 	if s.isDeleted.Load() {
-		return storekit.ErrNoStream
+		return storeparts.ErrNoStream
 	}
 	return nil
 }
@@ -104,8 +104,8 @@ type partition struct {
 	staged    []*encodedEvents // the events that the current batch will append
 }
 
-func newStream(number uint32, name string, config settings.Stream, createdAt time.Time, watchers *storekit.Hub) *stream {
-	s := &stream{number: number, name: name, identity: storekit.Identity(createdAt, number), createdAt: createdAt, watchers: watchers}
+func newStream(number uint32, name string, config settings.Stream, createdAt time.Time, watchers *storeparts.Hub) *stream {
+	s := &stream{number: number, name: name, identity: storeparts.Identity(createdAt, number), createdAt: createdAt, watchers: watchers}
 	s.config.Store(&config)
 	for n := range config.Partitions {
 		p := &partition{
@@ -133,7 +133,7 @@ func (p *partition) setFirst(sequence int64) {
 // partitions.
 func (s *stream) findPartition(n int) (*partition, error) {
 	if n >= len(s.partitions) {
-		return nil, storekit.ErrNoStream
+		return nil, storeparts.ErrNoStream
 	}
 	return s.partitions[n], nil
 }
@@ -238,7 +238,7 @@ func (p *partition) createBuckets(tx *bbolt.Tx) error {
 	return p.writeIndexEnd(index, 0)
 }
 
-func decodeStream(key, checksummed []byte, watchers *storekit.Hubs) (*stream, error) {
+func decodeStream(key, checksummed []byte, watchers *storeparts.Hubs) (*stream, error) {
 	var config settings.Stream
 	number, createdAt, err := decodeDefinition(streamsBucket, key, checksummed, &config)
 	if err != nil {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -15,7 +16,7 @@ import (
 // Append implements [rheo.Store].
 func (k *kvStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
 	stored, err = withStream(ctx, k.db.Update, r.Stream, func(s *stream) (result []rheo.Event, err error) {
-		if err := storekit.CheckPartitions(r.Partitions, s.Config.Partitions); err != nil {
+		if err := storeparts.CheckPartitions(r.Partitions, s.Config.Partitions); err != nil {
 			return nil, err
 		}
 		result = slices.Clone(events)
@@ -37,7 +38,7 @@ func (s *stream) appendEvents(events []rheo.Event, r store.AppendRequest) (dupli
 		e := &events[i]
 		p := events[i].Partition
 		if p >= s.Config.Partitions {
-			return 0, storekit.ErrNoStream // the stream was recreated with fewer partitions
+			return 0, storeparts.ErrNoStream // the stream was recreated with fewer partitions
 		}
 		if s.tx.getJSON(s.idKey(p, e.ID), &e.Sequence) {
 			first := s.getEvent(p, e.Sequence)
@@ -52,7 +53,7 @@ func (s *stream) appendEvents(events []rheo.Event, r store.AppendRequest) (dupli
 		if !ok {
 			b = s.getBounds(p)
 			if !s.isAsExpected(r, p, b.Last) {
-				return 0, storekit.UnexpectedLast(p, r.Expected[p], b.Last)
+				return 0, storeparts.UnexpectedLast(p, r.Expected[p], b.Last)
 			}
 		}
 		b.Last++

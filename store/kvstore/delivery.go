@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Package delivery implements fetching and settling on ledgers (a group's progress in one partition). This file runs
@@ -46,7 +46,7 @@ func (k *kvStore) findDelivery(ctx context.Context, stream, name string, fresh b
 func runOnGroup[T any](ctx context.Context, s *groupStorage, begin beginFunc, run func(*group) (T, error)) (T, error) {
 	return withGroup(ctx, begin, s.name.Stream, s.name.Group, func(g *group) (none T, _ error) {
 		if g.Prefix != s.prefix {
-			return none, storekit.ErrNoGroup
+			return none, storeparts.ErrNoGroup
 		}
 		return run(g)
 	})
@@ -78,7 +78,7 @@ func (g *group) readSnapshot(q *delivery.Query) delivery.Snapshot {
 			row.First = b.First
 			row.Last = b.Last
 		}
-		row.Dead = storekit.RangesOf(g.findDeadLetters(p, delivery.RangesIn(q.Dead, p)...))
+		row.Dead = storeparts.RangesOf(g.findDeadLetters(p, delivery.RangesIn(q.Dead, p)...))
 		if q.Wants(row.Ledger, row.Last, s.Now) && !s.Add(q, row) {
 			break
 		}

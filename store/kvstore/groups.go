@@ -28,7 +28,7 @@ type group struct {
 	SeenAt    time.Time // when a consumer was last active
 }
 
-func (g *group) identity() string { return storekit.Identity(g.CreatedAt, g.Prefix) }
+func (g *group) identity() string { return storeparts.Identity(g.CreatedAt, g.Prefix) }
 
 func (s *stream) findGroup(name string) (g *group, found bool) {
 	g = &group{tx: s.tx, stream: s, Name: name}
@@ -51,7 +51,7 @@ func withGroup[T any](ctx context.Context, begin beginFunc, streamName, name str
 	return withStream(ctx, begin, streamName, func(s *stream) (none T, _ error) {
 		g, found := s.findGroup(name)
 		if !found {
-			return none, storekit.ErrNoGroup
+			return none, storeparts.ErrNoGroup
 		}
 		return run(g)
 	})
@@ -79,7 +79,7 @@ func (k *kvStore) EnsureGroup(ctx context.Context, streamName, name string, want
 	return k.runUpdate(ctx, func(t *transaction) (err error) {
 		s, found := t.findStream(streamName)
 		if !found {
-			return storekit.ErrNoStream
+			return storeparts.ErrNoStream
 		}
 		g, found := s.findGroup(name)
 		if found {
@@ -179,7 +179,7 @@ func (g *group) readInfo() rheo.GroupInfo {
 			storeparts.NoteFailure(&info, d.FailedAt)
 		}
 	}
-	storekit.SumPartitions(&info)
+	storeparts.SumPartitions(&info)
 	return info
 }
 

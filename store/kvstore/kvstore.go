@@ -30,7 +30,6 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // DB is your database. It must be safe for concurrent use.
@@ -111,7 +110,7 @@ type kvStore struct {
 	*delivery.Engine
 	db      DB
 	options Options
-	hubs    storekit.Hubs
+	hubs    storeparts.Hubs
 	groups  storeparts.Cache // store.GroupName → *delivery.Group
 }
 

@@ -6,9 +6,9 @@ import (
 	"math"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Each rate limit or throttle record has two keys: one by ID, for reading and replacing the record, and one by expiry
@@ -50,7 +50,7 @@ func withLimits[T any](ctx context.Context, begin beginFunc, name store.LimitGro
 		return runTx(ctx, begin, func(t *transaction) (T, error) { return run(&group{tx: t, Prefix: "records/"}), nil })
 	}
 	return withGroup(ctx, begin, name.Stream, name.Group, func(g *group) (none T, _ error) {
-		if err := storekit.CheckGroupID(name.GroupID, g.identity()); err != nil {
+		if err := storeparts.CheckGroupID(name.GroupID, g.identity()); err != nil {
 			return none, err
 		}
 		return run(g), nil

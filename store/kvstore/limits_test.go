@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/kvstore"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // rowCounter counts how often a row of waiting events is written.
@@ -52,7 +52,7 @@ func TestEventThatWaitsForItsRateIsWrittenThreeTimes(t *testing.T) {
 				config = &rheo.GroupConfig{RatePerKey: rate}
 			}
 			config.Ordering = rheo.OrderingNone
-			db := &rowCounter{faultyDB: newDB(storekit.SystemClock())}
+			db := &rowCounter{faultyDB: newDB(storeparts.SystemClock())}
 			stream, err := rheo.New(kvstore.New(db, nil), &rheo.Options{Logger: slog.New(slog.DiscardHandler)}).EnsureStream(t.Context(), "s", nil)
 			must(err)
 			group, err := stream.EnsureGroup(t.Context(), "g", config)

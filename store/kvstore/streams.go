@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A stream is stored as one record for its configuration, plus one key per partition for its first and last sequence
@@ -41,7 +41,7 @@ func withStream[T any](ctx context.Context, begin beginFunc, name string, run fu
 	return runTx(ctx, begin, func(t *transaction) (none T, _ error) {
 		s, found := t.findStream(name)
 		if !found {
-			return none, storekit.ErrNoStream
+			return none, storeparts.ErrNoStream
 		}
 		return run(s)
 	})
@@ -51,14 +51,14 @@ func withStream[T any](ctx context.Context, begin beginFunc, name string, run fu
 // empty id matches any stream.
 func withSameStream[T any](ctx context.Context, begin beginFunc, name, id string, run func(*stream) (T, error)) (T, error) {
 	return withStream(ctx, begin, name, func(s *stream) (none T, _ error) {
-		if err := storekit.CheckStreamID(id, s.identity()); err != nil {
+		if err := storeparts.CheckStreamID(id, s.identity()); err != nil {
 			return none, err
 		}
 		return run(s)
 	})
 }
 
-func (s *stream) identity() string { return storekit.Identity(s.CreatedAt, s.Prefix) }
+func (s *stream) identity() string { return storeparts.Identity(s.CreatedAt, s.Prefix) }
 
 // EnsureStream implements [rheo.Store].
 func (k *kvStore) EnsureStream(ctx context.Context, name string, wanted rheo.StreamConfig) error {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A store call reads and writes many keys, and any of those operations can fail. To keep error checks out of the other
@@ -85,7 +85,7 @@ func (t *transaction) noteError(err error) { t.err = cmp.Or(t.err, err) }
 
 func (t *transaction) noteDamage(key string, err error) {
 	if errors.Is(err, ledger.ErrVersion) {
-		t.noteError(storekit.NewerVersionError(fmt.Errorf("the value of the key %q: %w", key, err)))
+		t.noteError(storeparts.NewerVersionError(fmt.Errorf("the value of the key %q: %w", key, err)))
 	} else if err != nil {
 		t.noteError(fmt.Errorf("%w: the value of the key %q is damaged; restore it from a backup: %w", rheo.ErrRefused, key, err))
 	}

@@ -1,6 +1,6 @@
 package ledger
 
-// This file defines the request and result of Ledger.Claim (claim.go). Package storekit fills in the request, and turns
+// This file defines the request and result of Ledger.Claim (claim.go). Package storeparts fills in the request, and turns
 // the result into deliveries and dead letters.
 //
 // Stores in other modules use these types, so never remove a field, and make sure that a new Claim field changes

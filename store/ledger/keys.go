@@ -12,7 +12,7 @@ package ledger
 // At an unknown key the claim must stop, because a wrong guess would break the order. TestOperationsAgainstModel checks
 // these rules.
 
-// TestFetchEndsBehindTooManyEvents in package delivery checks MaxBehind. storekit's Fetch.Missing duplicates the
+// TestFetchEndsBehindTooManyEvents in package delivery checks MaxBehind. storeparts's Fetch.Missing duplicates the
 // rule to choose which keys to read, and package waiting parks at most this many events in one step (maxParked).
 
 // MaxBehind bounds the work of a claim with Keys, which stops and takes no new events once this many in the ledger

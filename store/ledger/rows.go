@@ -23,7 +23,7 @@ type Rows struct {
 	Count, Failed, PutOff int64
 	// Floor is the lowest sequence in any row.
 	Floor int64
-	// waiting/position.go and waiting/idle_keys.go encode Due. storekit/group.go and mysqlstore's rheo_lag view
+	// waiting/position.go and waiting/idle_keys.go encode Due. storekit/partition.go and mysqlstore's rheo_lag view
 	// decode it.
 
 	// Due is either a time before which no row can be leased, or a position in the queue of keys, which is always due.

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -19,12 +21,12 @@ func (m *memStore) Append(ctx context.Context, r store.AppendRequest, events []r
 	if err != nil {
 		return nil, 0, err
 	}
-	if err := storekit.CheckPartitions(r.Partitions, len(s.partitions)); err != nil {
+	if err := storeparts.CheckPartitions(r.Partitions, len(s.partitions)); err != nil {
 		return nil, 0, err
 	}
 	partitions := partitionsOf(events)
 	if len(partitions) > 0 && partitions[len(partitions)-1] >= len(s.partitions) {
-		return nil, 0, storekit.ErrNoStream // the stream was recreated with fewer partitions
+		return nil, 0, storeparts.ErrNoStream // the stream was recreated with fewer partitions
 	}
 	for _, p := range partitions {
 		s.partitions[p].mu.Lock()
@@ -78,7 +80,7 @@ func (p *partition) checkExpected(r store.AppendRequest, events []rheo.Event) er
 	}
 	for i := range events {
 		if _, exists := p.sequences[events[i].ID]; events[i].Partition == p.number && !exists {
-			return storekit.UnexpectedLast(p.number, want, last)
+			return storeparts.UnexpectedLast(p.number, want, last)
 		}
 	}
 	return nil
@@ -103,14 +105,14 @@ func (p *partition) checkDuplicate(e *rheo.Event) error {
 
 func (p *partition) appendEvent(e *rheo.Event) (stored rheo.Event, duplicate bool) {
 	if sequence, exists := p.sequences[e.ID]; exists {
-		return storekit.CloneEvent(p.viewLocked().event(sequence)), true
+		return storequery.CloneEvent(p.viewLocked().event(sequence)), true
 	}
 	last := len(p.chunks) - 1
 	if last < 0 || len(p.chunks[last]) == chunkSize {
 		p.chunks = append(p.chunks, make([]rheo.Event, 0, chunkSize))
 		last++
 	}
-	own := storekit.CloneEvent(e)
+	own := storequery.CloneEvent(e)
 	own.Sequence = int64(last*chunkSize + len(p.chunks[last]) + 1)
 	p.chunks[last] = append(p.chunks[last], own)
 	p.sequences[e.ID] = own.Sequence

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // ReadErased implements [rheo.ErasedReader]. Erased events remain in the log without a payload, hidden from
@@ -16,7 +16,7 @@ func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) (erased []r
 		return nil, err
 	}
 	if r.Partition >= len(found.partitions) {
-		return nil, storekit.ErrNoStream // the stream was recreated with fewer partitions
+		return nil, storeparts.ErrNoStream // the stream was recreated with fewer partitions
 	}
 	v := found.partitions[r.Partition].view()
 	for sequence := max(r.After+1, v.first); sequence <= min(r.After+int64(r.Limit), v.last()); sequence++ {

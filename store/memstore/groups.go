@@ -59,13 +59,13 @@ func (m *memStore) EnsureGroup(ctx context.Context, stream, name string, wanted 
 	if err != nil {
 		return err
 	}
-	if err := storekit.CheckPartitions(len(after), len(s.partitions)); err != nil {
+	if err := storeparts.CheckPartitions(len(after), len(s.partitions)); err != nil {
 		return err
 	}
 	s.trimMu.RLock()
 	defer s.trimMu.RUnlock()
 	now := m.now()
-	g := &group{name: name, identity: storekit.Identity(now, storekit.RandomVersion()), config: config, createdAt: now, seenAt: now}
+	g := &group{name: name, identity: storeparts.Identity(now, storeparts.RandomVersion()), config: config, createdAt: now, seenAt: now}
 	for p, cursor := range after {
 		g.progress = append(g.progress, &progress{ledger: ledger.New(max(cursor, s.partitions[p].view().first-1))})
 	}
@@ -166,7 +166,7 @@ func (s *stream) describeGroup(g *group, now time.Time) rheo.GroupInfo {
 			storeparts.NoteFailure(&info, d.failedAt)
 		}
 	}
-	storekit.SumPartitions(&info)
+	storeparts.SumPartitions(&info)
 	return info
 }
 
@@ -189,7 +189,7 @@ func (m *memStore) findGroup(ctx context.Context, streamName, name string) (*str
 	}
 	found, ok := s.groups.Load(name)
 	if !ok {
-		return nil, nil, storekit.ErrNoGroup
+		return nil, nil, storeparts.ErrNoGroup
 	}
 	return s, found.(*group), nil
 }

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A group's rate limit and throttle records are kept in a map, guarded by the group's lock. The caller does the
@@ -23,7 +23,7 @@ func (m *memStore) findLimitGroup(ctx context.Context, name store.LimitGroup) (*
 	if err != nil {
 		return nil, err
 	}
-	return g, storekit.CheckGroupID(name.GroupID, g.identity)
+	return g, storeparts.CheckGroupID(name.GroupID, g.identity)
 }
 
 func (m *memStore) withLimits(ctx context.Context, name store.LimitGroup, use func(map[int64]store.LimitRecord)) error {

@@ -67,7 +67,7 @@ func New(options *Options) *Store {
 	if options != nil {
 		o = *options
 	}
-	m := &memStore{clock: cmp.Or(o.Clock, storekit.SystemClock())}
+	m := &memStore{clock: cmp.Or(o.Clock, storeparts.SystemClock())}
 	m.heartbeats.records = make(map[int64]store.Heartbeat)
 	m.Engine = delivery.New(m.findDelivery)
 	m.EditDocument = m.editDocument
@@ -117,7 +117,7 @@ func (m *memStore) findStream(ctx context.Context, name string) (*stream, error)
 	}
 	found, ok := m.streams.Load(name)
 	if !ok {
-		return nil, storekit.ErrNoStream
+		return nil, storeparts.ErrNoStream
 	}
 	return found.(*stream), nil
 }
@@ -129,5 +129,5 @@ func (m *memStore) findSameStream(ctx context.Context, name, id string) (*stream
 	if err != nil {
 		return nil, err
 	}
-	return s, storekit.CheckStreamID(id, s.identity)
+	return s, storeparts.CheckStreamID(id, s.identity)
 }

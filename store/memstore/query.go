@@ -37,7 +37,7 @@ func (m *memStore) Query(ctx context.Context, r store.QueryRequest) (events []rh
 	return source{s}.Query(ctx, r, nil)
 }
 
-// source implements [storekit.KeySource] and [rheo.SearchLog].
+// source implements [storequery.KeySource] and [rheo.SearchLog].
 type source struct{ *stream }
 
 func (s source) Last(_ context.Context, partition int) (int64, error) {

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storequery"
 )
 
 // Without an index, a query for one key has to examine every event. With StreamConfig.IndexKeys, each partition has a
@@ -37,7 +37,7 @@ func (x keyIndex) remove(e *rheo.Event) {
 	}
 }
 
-func (s source) LocateKeys(_ context.Context, partition int, lookup storekit.KeyLookup) (sequences []int64, err error) {
+func (s source) LocateKeys(_ context.Context, partition int, lookup storequery.KeyLookup) (sequences []int64, err error) {
 	p := s.partitions[partition]
 	p.mu.RLock()
 	defer p.mu.RUnlock()

@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A scheduled event waits outside the log until it is due. Each stream keeps these events both in a map, for replacing
@@ -26,7 +27,7 @@ type schedule struct {
 func (m *memStore) lockSchedule(ctx context.Context, name string, partitions int) (*schedule, error) {
 	s, err := m.findStream(ctx, name)
 	if err == nil {
-		err = storekit.CheckPartitions(partitions, len(s.partitions))
+		err = storeparts.CheckPartitions(partitions, len(s.partitions))
 	}
 	if err != nil {
 		return nil, err
@@ -45,7 +46,7 @@ func (s *schedule) find(e *rheo.ScheduledEvent) *rheo.ScheduledEvent {
 
 func (s *schedule) remove(e *rheo.ScheduledEvent) {
 	delete(s.byName, [2]string{e.Key, e.Name})
-	if i, _ := slices.BinarySearchFunc(s.byTime, e, storekit.CompareScheduled); i > 0 {
+	if i, _ := slices.BinarySearchFunc(s.byTime, e, storeparts.CompareScheduled); i > 0 {
 		s.byTime = slices.Delete(s.byTime, i, i+1)
 	} else { // usually the earliest event is removed, which needs no copying
 		s.byTime[0] = nil
@@ -68,8 +69,8 @@ func (m *memStore) Schedule(ctx context.Context, r store.ScheduleRequest, events
 		if old := s.byName[name]; old != nil {
 			s.remove(old)
 		}
-		e.Event = storekit.CloneEvent(&e.Event)
-		i, _ := slices.BinarySearchFunc(s.byTime, &e, storekit.CompareScheduled)
+		e.Event = storequery.CloneEvent(&e.Event)
+		i, _ := slices.BinarySearchFunc(s.byTime, &e, storeparts.CompareScheduled)
 		s.byName[name] = &e
 		s.byTime = slices.Insert(s.byTime, i, &e)
 	}
@@ -123,14 +124,14 @@ func (m *memStore) Scheduled(ctx context.Context, r store.ScheduledRequest) ([]r
 		return nil, err
 	}
 	defer s.mu.Unlock()
-	i, found := slices.BinarySearchFunc(s.byTime, &rheo.ScheduledEvent{At: r.AfterTime, Version: r.AfterVersion}, storekit.CompareScheduled)
+	i, found := slices.BinarySearchFunc(s.byTime, &rheo.ScheduledEvent{At: r.AfterTime, Version: r.AfterVersion}, storeparts.CompareScheduled)
 	if found {
 		i++
 	}
-	page := storekit.ScheduledPage{Request: r}
+	page := storeparts.ScheduledPage{Request: r}
 	for _, waiting := range s.byTime[i:] {
 		e := *waiting
-		e.Event = storekit.CloneEvent(&e.Event)
+		e.Event = storequery.CloneEvent(&e.Event)
 		if !page.Add(e) {
 			break
 		}
@@ -172,7 +173,7 @@ func (m *memStore) FindIDs(ctx context.Context, stream string, ids map[int][]str
 		p.mu.RLock()
 		for _, id := range ids[p.number] {
 			if sequence, exists := p.sequences[id]; exists {
-				found = append(found, storekit.CloneEvent(p.viewLocked().event(sequence)))
+				found = append(found, storequery.CloneEvent(p.viewLocked().event(sequence)))
 			}
 		}
 		p.mu.RUnlock()

@@ -6,8 +6,8 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A search by time uses time marks, which record the oldest and newest timestamps in a block of events, to skip blocks
@@ -27,7 +27,7 @@ func (s source) StreamID() string { return s.identity }
 func (s source) MeasuresCheaply() bool { return true }
 
 func (s source) HasIndexFor(_ context.Context, r store.QueryRequest) (bool, error) {
-	plan := storekit.PlanQuery(r, 0)
+	plan := storequery.PlanQuery(r, 0)
 	return s.partitions[0].keys != nil && plan.Keys() != nil, nil
 }
 
@@ -35,9 +35,9 @@ func (s source) Query(ctx context.Context, r store.QueryRequest, within map[int]
 	if err := ctx.Err(); err != nil {
 		return nil, false, err
 	}
-	plan := storekit.PlanSearch(r, len(s.partitions), within)
+	plan := storequery.PlanSearch(r, len(s.partitions), within)
 	if keys := plan.Keys(); keys != nil && s.partitions[0].keys != nil {
-		return plan.Walk(ctx, storekit.OnlyKeys(s, keys))
+		return plan.Walk(ctx, storequery.OnlyKeys(s, keys))
 	}
 	return plan.Walk(ctx, s)
 }

@@ -9,9 +9,10 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A partition's log is a list of chunks with 1,024 events each, so event 1,030 is the sixth in the second chunk.
@@ -24,7 +25,7 @@ type stream struct {
 	createdAt  time.Time
 	partitions []*partition
 	groups     sync.Map // name → *group
-	watchers   storekit.Hub
+	watchers   storeparts.Hub
 	schedule   schedule
 	// trimMu keeps a trim from removing events that a concurrent call is about to need. Trim locks it, and calls that
 	// create a group, reopen events or change the stream's settings read-lock it. Take it before any other lock.
@@ -44,7 +45,7 @@ func (m *memStore) EnsureStream(ctx context.Context, name string, wanted rheo.St
 		return err
 	}
 	s := &stream{name: name, config: config, createdAt: m.now()}
-	s.identity = storekit.Identity(s.createdAt, storekit.RandomVersion())
+	s.identity = storeparts.Identity(s.createdAt, storeparts.RandomVersion())
 	for p := range config.Partitions {
 		s.partitions = append(s.partitions, newPartition(p, config.IndexKeys))
 	}
@@ -191,10 +192,10 @@ func (v view) walkEvents(first, last int64, descending bool) iter.Seq2[*rheo.Eve
 // findEvent returns a copy of an event, from the log or from the retained copies.
 func (p *partition) findEvent(v view, sequence int64) (e rheo.Event, ok bool) {
 	if sequence >= v.first && sequence <= v.last() {
-		return storekit.CloneEvent(v.event(sequence)), true
+		return storequery.CloneEvent(v.event(sequence)), true
 	}
 	p.mu.RLock()
 	defer p.mu.RUnlock()
 	e, ok = p.retained[sequence]
-	return storekit.CloneEvent(&e), ok
+	return storequery.CloneEvent(&e), ok
 }

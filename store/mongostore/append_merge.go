@@ -10,6 +10,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
+
+	"github.com/rheo-go/rheo/internal/timing"
 )
 
 // An insert has to name its commit's position, which the writer read one round trip earlier. With twenty concurrent
@@ -78,7 +80,7 @@ func (a *appendRun) canMerge(partitions []*partitionAppend) bool {
 // each second so that they don't starve very large appends, which can only insert. The gap covers an inserter's longest
 // backoff plus a few round trips.
 func untilGapEnds(now time.Time, roundTrip time.Duration) time.Duration {
-	gap := min(64*time.Millisecond+4*roundTrip, 500*time.Millisecond)
+	gap := min(timing.ConflictBackoff.Max+4*roundTrip, 500*time.Millisecond)
 	return max(0, gap-time.Duration(now.Nanosecond()))
 }
 

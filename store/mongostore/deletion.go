@@ -11,7 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // No single command can remove all of a stream's documents, and other processes may still be appending to the stream. A
@@ -221,7 +221,7 @@ func (m *mongoStore) closePartitions(ctx context.Context, s *stream) error {
 	var delay backoff
 	for p := 0; p < len(s.lasts); {
 		err := m.readLast(ctx, s, p)
-		if errors.Is(err, storekit.ErrNoStream) {
+		if errors.Is(err, storeparts.ErrNoStream) {
 			p++ // already closed
 			continue
 		}

@@ -12,10 +12,10 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file reads the events for a fetch. To save a round trip, the command that checks for new events also returns
@@ -132,7 +132,7 @@ func (c commitReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 // primary returned, but its local data includes everything that was majority-committed.
 func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
 	s := g.group.stream
-	q := &query{QueryPlan: storekit.PlanQuery(store.QueryRequest{Where: where, Limit: limit}, len(s.lasts)), store: g.mongoStore, stream: s}
+	q := &query{QueryPlan: storequery.PlanQuery(store.QueryRequest{Where: where, Limit: limit}, len(s.lasts)), store: g.mongoStore, stream: s}
 	source := commitSource{
 		collection: g.collections.log.Clone(options.Collection().SetReadConcern(readconcern.Local())),
 		content:    q.filterContent(),

@@ -13,8 +13,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
@@ -167,7 +167,7 @@ func countContent(commits []*commit, ranges map[int][]store.Range) int64 {
 	found := make(map[eventRange]bool)
 	for _, c := range commits {
 		for sequence := c.First; sequence <= c.Last; sequence++ {
-			if c.Events[sequence-c.First].Payload != "" && storekit.InRanges(ranges[c.Partition], sequence) {
+			if c.Events[sequence-c.First].Payload != "" && storeparts.InRanges(ranges[c.Partition], sequence) {
 				found[eventRange{c.Partition, sequence, sequence}] = true
 			}
 		}
@@ -178,7 +178,7 @@ func countContent(commits []*commit, ranges map[int][]store.Range) int64 {
 // eraseEvents clears the events in the ranges, and reports whether any of them had content.
 func (c *commit) eraseEvents(ranges []store.Range) (isChanged bool) {
 	for sequence := c.First; sequence <= c.Last; sequence++ {
-		if e := &c.Events[sequence-c.First]; e.Payload != "" && storekit.InRanges(ranges, sequence) {
+		if e := &c.Events[sequence-c.First]; e.Payload != "" && storeparts.InRanges(ranges, sequence) {
 			e.Key = ""
 			e.Metadata = nil
 			e.Payload = ""
@@ -203,10 +203,10 @@ func (m *mongoStore) finishErased(ctx context.Context, s *stream, ranges map[int
 			u.removeDeadLetters(selected)
 			u.new.ErasedAt = max(u.new.ErasedAt, at)
 			var err error
-			u.rows, _, err = waiting.Finish(ctx, u.ledger, waitingRows{m}, storekit.LedgerRanges(selected))
+			u.rows, _, err = waiting.Finish(ctx, u.ledger, waitingRows{m}, storeparts.LedgerRanges(selected))
 			return true, err
 		})
-		if err != nil && !errors.Is(err, storekit.ErrNoGroup) { // the group may just have been deleted
+		if err != nil && !errors.Is(err, storeparts.ErrNoGroup) { // the group may just have been deleted
 			return err
 		}
 	}

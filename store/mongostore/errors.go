@@ -13,7 +13,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/x/mongo/driver"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/timing"
 )
 
 // This file translates server and driver errors into errors that tell the caller what to do next:
@@ -43,7 +44,7 @@ var (
 	// codesNotDone mean that the server cannot run the command right now and has changed nothing.
 	codesNotDone = append([]int{6, 7, 24, 89, 112, 134, 244, 246, 251, 262, 371, 9001, 10058}, codesNotPrimary...)
 	// codesRefused mean that the command, its data or the account is at fault. Codes in neither list are left to
-	// [storekit.UnknownError].
+	// [storeparts.UnknownError].
 	codesRefused = []int{
 		2, 9, 14, 20, codeNamespaceNotFound, 48, 59, 61, 66, 67, 72, 73, codeIndexOptionsConflict, codeIndexKeysConflict, 115, 121, 166, 168,
 		238, 263, 291, 292, 322, 323, 334, 8000, codeDuplicateKey, 40324, 40415, 40573,
@@ -176,7 +177,7 @@ func (m *mongoStore) convertServerError(err error, server mongo.ServerError, wri
 	has := func(codes ...int) bool { return slices.ContainsFunc(codes, server.HasErrorCode) }
 	switch {
 	case server.HasErrorLabel("NoWritesPerformed"), has(codesNotDone...) && !hasConcernError(err):
-		return storekit.BusyError("MongoDB", err)
+		return storeparts.BusyError("MongoDB", err)
 	case hasConcernError(err):
 		return fmt.Errorf("%w: too few MongoDB servers confirmed the write in time; repeat the call: %w", rheo.ErrAmbiguous, err)
 	case has(codeAuthenticationFailed):
@@ -193,7 +194,7 @@ func (m *mongoStore) convertServerError(err error, server mongo.ServerError, wri
 	case has(codesRefused...):
 		return fmt.Errorf("%w: MongoDB returned an error: %w", rheo.ErrRefused, err)
 	}
-	return storekit.UnknownError("MongoDB", write, err)
+	return storeparts.UnknownError("MongoDB", write, err)
 }
 
 // markAmbiguous wraps err in ErrAmbiguous if the call may have changed something before it failed.
@@ -231,7 +232,8 @@ func onlyDuplicates(err error) bool {
 // maxLostReplies is how many times a write is retried after its reply was lost.
 const maxLostReplies = 3
 
-// backoff delays the retries of a call that has lost a race with another writer.
+// backoff delays the retries of a call that has lost a race with another writer. Unlike timing.Conflicts, it never
+// waits longer after slow tries, because untilGapEnds relies on its limit.
 type backoff struct{ tries int }
 
 // wait returns immediately the first time, and after that uses exponential backoff with full jitter.
@@ -240,16 +242,6 @@ func (p *backoff) wait(ctx context.Context) error {
 	if p.tries == 1 {
 		return nil
 	}
-	const (
-		shortest = time.Millisecond
-		longest  = 64 * time.Millisecond
-	)
-	timer := time.NewTimer(rand.N(min(longest, shortest<<min(p.tries, 16))))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	longest := timing.ConflictBackoff.Longest(p.tries + 1)
+	return timing.Sleep(ctx, rand.N(longest))
 }

@@ -10,6 +10,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/settings"
@@ -62,7 +63,7 @@ type group struct {
 	createdAt  time.Time
 	seenAt     time.Time
 	startAfter []int64 // by partition
-	plan       storekit.Group
+	plan       storeparts.Group
 	storage    *groupStorage
 }
 
@@ -86,10 +87,10 @@ func (m *mongoStore) cacheGroup(s *stream, d *groupDocument) (*group, error) {
 		return nil, m.forgetStream(s.log)
 	}
 	g := &group{
-		stream: s, name: d.Group, id: d.ID, identity: storekit.Identity(time.UnixMicro(d.CreatedAt), d.ID.Hex()), config: config, stored: d.Config,
+		stream: s, name: d.Group, id: d.ID, identity: storeparts.Identity(time.UnixMicro(d.CreatedAt), d.ID.Hex()), config: config, stored: d.Config,
 		isChanging: d.IsChanging,
 		createdAt:  time.UnixMicro(d.CreatedAt).UTC(), seenAt: time.UnixMicro(d.SeenAt).UTC(),
-		startAfter: make([]int64, len(s.lasts)), plan: storekit.NewGroup(d.Group, len(s.lasts), config.GroupConfig),
+		startAfter: make([]int64, len(s.lasts)), plan: storeparts.NewGroup(d.Group, len(s.lasts), config.GroupConfig),
 	}
 	// A group from an older release may list only some partitions. The others start at 0.
 	for i, p := range d.Partitions {
@@ -117,7 +118,7 @@ func (m *mongoStore) group(ctx context.Context, streamName, name string) (*group
 		return known.(*group), nil
 	}
 	g, err := m.findGroup(ctx, s, name)
-	if errors.Is(err, storekit.ErrNoGroup) { // the cached stream may be stale too
+	if errors.Is(err, storeparts.ErrNoGroup) { // the cached stream may be stale too
 		return m.readGroup(ctx, streamName, name)
 	}
 	return g, err
@@ -138,7 +139,7 @@ func (m *mongoStore) findGroup(ctx context.Context, s *stream, name string) (*gr
 	err := m.collections.groups.FindOne(ctx, bson.D{{Key: "_id", Value: joinID(s.log, name)}}).Decode(&d)
 	if errors.Is(err, mongo.ErrNoDocuments) {
 		m.groups.Delete(groupName{s.log, name})
-		return nil, storekit.ErrNoGroup
+		return nil, storeparts.ErrNoGroup
 	}
 	if err != nil {
 		return nil, m.readError(ctx, err)
@@ -160,7 +161,7 @@ func (m *mongoStore) EnsureGroup(ctx context.Context, stream, name string, wante
 	for {
 		g, err := m.findGroup(ctx, s, name)
 		done := false
-		if errors.Is(err, storekit.ErrNoGroup) {
+		if errors.Is(err, storeparts.ErrNoGroup) {
 			done, err = m.createGroup(ctx, s, name, wanted, after)
 		} else if err == nil {
 			done, err = m.changeGroup(ctx, g, wanted)
@@ -247,7 +248,7 @@ func (m *mongoStore) createGroup(
 		Key: joinID(s.log, name), ID: bson.NewObjectID(), Stream: s.log, Group: name, Config: config.Document(),
 		CreatedAt: now.UnixMicro(), SeenAt: now.UnixMicro(),
 	}
-	if err := storekit.CheckPartitions(len(after), len(s.lasts)); err != nil {
+	if err := storeparts.CheckPartitions(len(after), len(s.lasts)); err != nil {
 		return false, err
 	}
 	for p := range after {
@@ -296,7 +297,7 @@ func (m *mongoStore) KeepAlive(ctx context.Context, groups []store.GroupName) er
 	var ids []string
 	for _, name := range groups {
 		s, err := m.stream(ctx, name.Stream)
-		if errors.Is(err, storekit.ErrNoStream) {
+		if errors.Is(err, storeparts.ErrNoStream) {
 			continue
 		}
 		if err != nil {
@@ -331,7 +332,7 @@ func (m *mongoStore) Groups(ctx context.Context, stream string, names ...string)
 	existing := groups[:0]
 	for _, g := range groups {
 		documents, err := m.readLedgers(ctx, g, g.allPartitions(), g.allNotes()...)
-		if errors.Is(err, storekit.ErrNoGroup) {
+		if errors.Is(err, storeparts.ErrNoGroup) {
 			continue // deleted in the meantime
 		}
 		if err != nil {
@@ -416,6 +417,6 @@ func (m *mongoStore) describeGroup(
 	for _, r := range oldest {
 		info.Partitions[r.partition].OldestUnfinished = commits.findEvent(g.stream, r.partition, r.from).Timestamp
 	}
-	storekit.SumPartitions(&info)
+	storeparts.SumPartitions(&info)
 	return info, nil
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // HandleSessionTx returns a handler that runs handle in a transaction and acknowledges the event in the same
@@ -39,7 +38,7 @@ func HandleSessionTx[T any](client *mongo.Client, handle func(ctx context.Contex
 
 func handleAndAck(ctx context.Context, session *mongo.Session, d *rheo.Delivery, handle func() error) error {
 	if err := handle(); err != nil {
-		return storekit.RefuseContinue(err)
+		return storeparts.RefuseContinue(err)
 	}
 	err := rheo.AckTx(ctx, SessionTx(session), d)
 	if err != nil && !session.TransactionRunning() {

@@ -13,6 +13,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
@@ -74,7 +75,7 @@ func (d *ledgerDocument) setLedger(l *ledger.Ledger) {
 }
 
 func (d *ledgerDocument) decodeLedger() (*ledger.Ledger, error) {
-	return storekit.DecodeLedger(d.Data, d.Cursor, d.Partition)
+	return storeparts.DecodeLedger(d.Data, d.Cursor, d.Partition)
 }
 
 // readLedgers returns a group's ledgers in the order of partitions, creating any that are missing. It also reads the
@@ -169,15 +170,15 @@ func (m *mongoStore) findLedgers(
 // since been reused.
 func (m *mongoStore) checkGroupExists(ctx context.Context, g *group) (*group, error) {
 	current, err := m.findGroup(ctx, g.stream, g.name)
-	if errors.Is(err, storekit.ErrNoGroup) {
+	if errors.Is(err, storeparts.ErrNoGroup) {
 		s, noStream := m.findStream(ctx, g.stream.name)
 		if noStream == nil && s != g.stream {
-			noStream = storekit.ErrNoStream // the stream was deleted and recreated
+			noStream = storeparts.ErrNoStream // the stream was deleted and recreated
 		}
 		return nil, cmp.Or(noStream, err)
 	}
 	if err == nil && current.id != g.id {
-		return nil, storekit.ErrNoGroup
+		return nil, storeparts.ErrNoGroup
 	}
 	return current, err
 }

@@ -11,7 +11,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // Some MongoDB-compatible services lack operators that the store needs only under load, such as $unionWith when many
@@ -27,7 +27,7 @@ var unsupportedCodes = []int{
 
 // findMissingOperators reports a bad setting if the server lacks an operator. Other server errors, such as those for a
 // read-only user, are ignored.
-func (m *mongoStore) findMissingOperators(ctx context.Context) ([]storekit.BadSetting, error) {
+func (m *mongoStore) findMissingOperators(ctx context.Context) ([]storeparts.BadSetting, error) {
 	log := m.collections.log.Clone(options.Collection().SetReadConcern(readconcern.Local()).SetWriteConcern(writeconcern.W1()))
 	nothing := bson.D{{Key: "_id", Value: ""}, {Key: "stream", Value: ""}, {Key: "partition", Value: 0}}
 	list := operate("$range", 0, 1)
@@ -55,9 +55,9 @@ func (m *mongoStore) findMissingOperators(ctx context.Context) ([]storekit.BadSe
 	case !isServer || mongo.IsNetworkError(err) || isEncryptionError(err):
 		return nil, m.readError(ctx, err)
 	case server.HasErrorCode(codeShardedLookup):
-		return []storekit.BadSetting{{Text: shardedLookupAdvice}}, nil
+		return []storeparts.BadSetting{{Text: shardedLookupAdvice}}, nil
 	case slices.ContainsFunc(unsupportedCodes, server.HasErrorCode):
-		return []storekit.BadSetting{{Text: "The server lacks a MongoDB feature that Rheo needs under load: " + err.Error() +
+		return []storeparts.BadSetting{{Text: "The server lacks a MongoDB feature that Rheo needs under load: " + err.Error() +
 			"; use MongoDB itself or Atlas"}}, nil
 	}
 	return nil, nil

@@ -9,7 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // The store's collections may have been created with options that silently break a guarantee. A TTL index, for example,
@@ -24,7 +24,7 @@ func (s *Store) Advise(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	found, err := s.mongo.findBadSettings(ctx)
-	return storekit.Texts(found), err
+	return storeparts.Texts(found), err
 }
 
 // collectionSettings is one result of listCollections.
@@ -39,10 +39,10 @@ type collectionSettings struct {
 	}
 }
 
-func (m *mongoStore) findBadSettings(ctx context.Context) ([]storekit.BadSetting, error) {
+func (m *mongoStore) findBadSettings(ctx context.Context) ([]storeparts.BadSetting, error) {
 	found, err := m.findBadCollections(ctx)
 	// Don't probe the operators after a fatal finding, because the log might be a view, on which the probe cannot run.
-	if err != nil || slices.ContainsFunc(found, func(s storekit.BadSetting) bool { return !s.IsTolerated }) {
+	if err != nil || slices.ContainsFunc(found, func(s storeparts.BadSetting) bool { return !s.IsTolerated }) {
 		return found, err
 	}
 	missing, err := m.findMissingOperators(ctx)
@@ -51,7 +51,7 @@ func (m *mongoStore) findBadSettings(ctx context.Context) ([]storekit.BadSetting
 
 // findBadCollections checks for harmful options, which can only have been set outside Rheo. It reports nothing if the
 // user may not list collections.
-func (m *mongoStore) findBadCollections(ctx context.Context) (found []storekit.BadSetting, err error) {
+func (m *mongoStore) findBadCollections(ctx context.Context) (found []storeparts.BadSetting, err error) {
 	var all []collectionSettings
 	cursor, err := m.database.ListCollections(ctx, m.selectOwnCollections())
 	if err == nil {
@@ -73,10 +73,10 @@ func (m *mongoStore) findBadCollections(ctx context.Context) (found []storekit.B
 	return found, nil
 }
 
-func (m *mongoStore) checkCollection(ctx context.Context, c *collectionSettings) (found []storekit.BadSetting, err error) {
+func (m *mongoStore) checkCollection(ctx context.Context, c *collectionSettings) (found []storeparts.BadSetting, err error) {
 	add := func(isBad, isTolerated bool, text string) {
 		if isBad {
-			found = append(found, storekit.BadSetting{Text: fmt.Sprintf("The collection %q %s", c.Name, text), IsTolerated: isTolerated})
+			found = append(found, storeparts.BadSetting{Text: fmt.Sprintf("The collection %q %s", c.Name, text), IsTolerated: isTolerated})
 		}
 	}
 	if c.Type != "collection" {

@@ -9,7 +9,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // Two transactions that claim the same position in the log conflict, and MongoDB aborts one of them. AppendTx therefore
@@ -78,7 +78,7 @@ type stagedEvent struct {
 // Staged events are due at the epoch, and their versions start with "!", which sorts before the UUIDs that scheduled
 // events have as versions. An index that every database has can thus tell the two kinds apart.
 var (
-	afterStaged = storekit.ScheduledPlace(time.Unix(0, 0), "#")
+	afterStaged = storeparts.ScheduledPlace(time.Unix(0, 0), "#")
 	isStaged    = bson.E{Key: "place", Value: bson.D{{Key: "$lt", Value: afterStaged}}}
 	isNotStaged = bson.E{Key: "place", Value: bson.D{{Key: "$gt", Value: afterStaged}}}
 )
@@ -91,7 +91,7 @@ func stagedName(s *stream, partition int, id string) string {
 func newStagedHeader(s *stream) stagedHeader {
 	version := "!" + bson.NewObjectID().Hex()
 	return stagedHeader{
-		Key: joinID(s.log, "", "\n"+version), Stream: s.log, Place: storekit.ScheduledPlace(time.Unix(0, 0), version), Version: version,
+		Key: joinID(s.log, "", "\n"+version), Stream: s.log, Place: storeparts.ScheduledPlace(time.Unix(0, 0), version), Version: version,
 		IsMoving: true, Log: s.log,
 	}
 }
@@ -114,7 +114,7 @@ func newBatchDocuments(s *stream, events []*outgoingEvent) (documents []*batchDo
 	bytes := 0
 	for _, e := range events {
 		size := e.given.countBytes(e.id)
-		if batch == nil || len(batch.Events) == storekit.MaxMovedEvents || bytes+size > maxBatchBytes {
+		if batch == nil || len(batch.Events) == storeparts.MaxMovedEvents || bytes+size > maxBatchBytes {
 			batch = &batchDocument{Header: newStagedHeader(s)}
 			documents = append(documents, batch)
 			bytes = 0

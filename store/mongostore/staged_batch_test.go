@@ -10,11 +10,11 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // The events of a large call are staged in batches, which share a document.
@@ -43,7 +43,7 @@ func TestLargeTransactionFitsASmallCache(t *testing.T) {
 		noError(t, s.appendIn(t.Context(), tx, events...))
 	}
 	noError(t, tx.Commit())
-	s.expectDocuments(t, "scheduled", bson.M{}, calls*perCall/storekit.MaxMovedEvents)
+	s.expectDocuments(t, "scheduled", bson.M{}, calls*perCall/storeparts.MaxMovedEvents)
 	s.expectEnds(t, calls*perCall)
 }
 
@@ -51,7 +51,7 @@ func TestBatchesKeepOrderAndIDs(t *testing.T) {
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
 	s.create(t, "s", 2)
-	many := numberIDs("a", storekit.MaxMovedEvents+20)
+	many := numberIDs("a", storeparts.MaxMovedEvents+20)
 	tx := beginTransaction(t, s.database.Client())
 	noError(t, s.appendIn(t.Context(), tx, eventsFor(0, "before")...))
 	noError(t, s.appendIn(t.Context(), tx, append(eventsFor(0, many...), eventsFor(1, "a0")...)...))
@@ -112,7 +112,7 @@ func TestMoverDownloadsFewBatchesInVain(t *testing.T) {
 	const batches = 20
 	s := newProcess(t, mongostore.Options{})
 	s.create(t, "s", 1)
-	s.commit(t, eventsFor(0, numberIDs("e", batches*storekit.MaxMovedEvents)...)...)
+	s.commit(t, eventsFor(0, numberIDs("e", batches*storeparts.MaxMovedEvents)...)...)
 	downloaded := 0
 	s.proxy.watchReplies(func(reply bson.Raw) {
 		list, _ := reply.Lookup("cursor", "firstBatch").ArrayOK()

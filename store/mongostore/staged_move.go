@@ -10,8 +10,8 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A step of the mover reads the oldest staged events, appends them, and deletes their documents. It takes no lock, so a
@@ -27,7 +27,7 @@ func (m *mongoStore) moveStaged(ctx context.Context, s *stream) error {
 	return s.mover.MoveAll(ctx)
 }
 
-// stagedMove moves one stream's staged events into the log. Its storekit.Mover runs only one step at a time.
+// stagedMove moves one stream's staged events into the log. Its storeparts.Mover runs only one step at a time.
 type stagedMove struct {
 	store  *mongoStore
 	stream *stream
@@ -37,21 +37,21 @@ type stagedMove struct {
 	limit int
 }
 
-func (m *mongoStore) newMover(s *stream) *storekit.Mover {
-	move := &stagedMove{store: m, stream: s, lease: moverLease{token: newToken()}, limit: storekit.MaxMovedEvents}
-	return storekit.NewMover(&m.life, m.hubs.Stream(s.name).Hub(), move.step)
+func (m *mongoStore) newMover(s *stream) *storeparts.Mover {
+	move := &stagedMove{store: m, stream: s, lease: moverLease{token: newToken()}, limit: storeparts.MaxMovedEvents}
+	return storeparts.NewMover(&m.life, m.hubs.Stream(s.name).Hub(), move.step)
 }
 
-// step is a [storekit.MoveStep].
-func (p *stagedMove) step(ctx context.Context, wait bool) (storekit.Moved, error) {
+// step is a [storeparts.MoveStep].
+func (p *stagedMove) step(ctx context.Context, wait bool) (storeparts.Moved, error) {
 	m := p.store
 	needsLease := !wait && !store.AllowsPending(ctx) // the step runs in the background, not for a call
 	if needsLease && p.lease.isTaken() {
-		return storekit.Moved{IsBusy: true}, nil
+		return storeparts.Moved{IsBusy: true}, nil
 	}
 	reading, end, err := m.beginCausalReads(ctx)
 	if err != nil {
-		return storekit.Moved{}, err
+		return storeparts.Moved{}, err
 	}
 	defer end()
 	scheduled := m.collections.scheduled
@@ -60,37 +60,37 @@ func (p *stagedMove) step(ctx context.Context, wait bool) (storekit.Moved, error
 	}
 	newest, err := m.readNewestStaged(reading, scheduled, p.stream)
 	if err != nil || newest.IsZero() {
-		return storekit.Moved{}, err
+		return storeparts.Moved{}, err
 	}
 	if needsLease {
 		err := m.acquireMoverLease(ctx, p.stream, &p.lease)
 		if err != nil || !p.lease.isOurs {
-			return storekit.Moved{IsBusy: true}, err
+			return storeparts.Moved{IsBusy: true}, err
 		}
 	}
 	documents, err := p.readOldest(reading, newest)
 	if err != nil || len(documents) == 0 {
-		return storekit.Moved{Newest: serialOf(newest)}, err
+		return storeparts.Moved{Newest: serialOf(newest)}, err
 	}
 	return p.moveDocuments(ctx, documents, serialOf(newest), wait)
 }
 
 // moveDocuments is idempotent, so an interrupted move is reported like an interrupted read.
-func (p *stagedMove) moveDocuments(ctx context.Context, documents []stagedDocument, newest int64, wait bool) (storekit.Moved, error) {
+func (p *stagedMove) moveDocuments(ctx context.Context, documents []stagedDocument, newest int64, wait bool) (storeparts.Moved, error) {
 	m := p.store
 	err := m.appendStaged(ctx, p.stream, documents)
 	switch {
 	case errors.Is(err, errMovedMeanwhile) && !wait:
-		return storekit.Moved{IsBusy: true}, nil
+		return storeparts.Moved{IsBusy: true}, nil
 	case errors.Is(err, errMovedMeanwhile): // all we know is that the events before ours are in the log
-		return storekit.Moved{Last: serialOf(documents[0].Header.Arrival) - 1, Newest: newest}, nil
+		return storeparts.Moved{Last: serialOf(documents[0].Header.Arrival) - 1, Newest: newest}, nil
 	case errors.Is(err, rheo.ErrAmbiguous):
 		// Keep only the text, because a wrapped cause would still match ErrAmbiguous.
-		return storekit.Moved{}, m.readError(ctx, fmt.Errorf("cannot move the events of committed transactions to the log: %s", err.Error()))
+		return storeparts.Moved{}, m.readError(ctx, fmt.Errorf("cannot move the events of committed transactions to the log: %s", err.Error()))
 	case err != nil:
-		return storekit.Moved{}, err
+		return storeparts.Moved{}, err
 	}
-	return storekit.Moved{Last: serialOf(documents[len(documents)-1].Header.Arrival), Newest: newest}, nil
+	return storeparts.Moved{Last: serialOf(documents[len(documents)-1].Header.Arrival), Newest: newest}, nil
 }
 
 // serialOf converts an arrival time to a number with the same order.
@@ -126,8 +126,8 @@ func (p *stagedMove) readOldest(ctx context.Context, newest bson.Timestamp) (old
 		return nil, m.readError(ctx, err)
 	}
 	defer func() { _ = cursor.Close(ctx) }() // a single reply leaves no cursor on the server
-	var size storekit.Size
-	for size.Events < storekit.MaxMovedEvents && size.Bytes < storekit.MaxMovedBytes && cursor.Next(ctx) {
+	var size storeparts.Size
+	for size.Events < storeparts.MaxMovedEvents && size.Bytes < storeparts.MaxMovedBytes && cursor.Next(ctx) {
 		var d stagedDocument
 		if err := cursor.Decode(&d); err != nil {
 			return nil, m.readError(ctx, err)
@@ -137,7 +137,7 @@ func (p *stagedMove) readOldest(ctx context.Context, newest bson.Timestamp) (old
 		size.Bytes += len(cursor.Current)
 	}
 	if len(oldest) > 0 {
-		p.limit = max(1, storekit.MaxMovedEvents*len(oldest)/size.Events)
+		p.limit = max(1, storeparts.MaxMovedEvents*len(oldest)/size.Events)
 	}
 	return oldest, m.readError(ctx, cursor.Err())
 }

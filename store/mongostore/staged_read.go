@@ -44,7 +44,7 @@ func (m *mongoStore) newSortedLogRead(filter, order bson.D, limit int64, project
 	return logRead{from: m.collections.log, pipeline: pipeline, streams: streams}
 }
 
-// startRead runs the aggregation, after moving the staged events as far as [storekit.Mover.MoveForRead] does.
+// startRead runs the aggregation, after moving the staged events as far as [storeparts.Mover.MoveForRead] does.
 func (m *mongoStore) startRead(ctx context.Context, r logRead) (*peekedCursor, error) {
 	if len(r.streams) == 0 {
 		return m.startAggregation(ctx, r.from, r.pipeline)

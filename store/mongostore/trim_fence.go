@@ -14,7 +14,6 @@ import (
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A trim reads the ledgers and writes the stream's document, while a seek or replay reads that document and writes
@@ -55,7 +54,7 @@ func (m *mongoStore) limitTrim(ctx context.Context, d *streamDocument, groups []
 			cursors = append(cursors, storeparts.GroupCursor{Partition: u.partition, Sequence: u.ledger.Cursor(), Idle: idle})
 			return d.IsReopening, nil
 		})
-		if errors.Is(err, storekit.ErrNoGroup) {
+		if errors.Is(err, storeparts.ErrNoGroup) {
 			return r, errTrimOutdated
 		}
 		if err != nil {

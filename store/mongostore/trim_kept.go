@@ -13,7 +13,6 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // The kept log holds retained copies of trimmed events that a group still needs, each in a commit of its own.
@@ -133,10 +132,10 @@ func (m *mongoStore) deleteUnneeded(ctx context.Context, s *stream, kept []keptC
 		}
 		for _, k := range kept {
 			p := progress[k.Partition]
-			if storekit.InRanges(p.dead, k.Last) || storekit.InRanges(p.open, k.Last) {
+			if storeparts.InRanges(p.dead, k.Last) || storeparts.InRanges(p.open, k.Last) {
 				needed[k.ID] = true
 			}
-			if storekit.InRanges(p.leased, k.Last) && !slices.Contains(leasedIn[g.name], k.Partition) {
+			if storeparts.InRanges(p.leased, k.Last) && !slices.Contains(leasedIn[g.name], k.Partition) {
 				leasedIn[g.name] = append(leasedIn[g.name], k.Partition)
 			}
 		}

@@ -13,10 +13,10 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readconcern"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file acknowledges events in a user's transaction. Writing the ledger there would conflict with every lease
@@ -43,7 +43,7 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 	if err != nil {
 		return nil, err
 	}
-	settle := storekit.NewSettle(r, g.plan, time.Time{})
+	settle := storeparts.NewSettle(r, g.plan, time.Time{})
 	if len(settle.Partitions()) == 0 {
 		return settle.Results(), nil
 	}
@@ -68,7 +68,7 @@ func (t *txStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, e
 }
 
 // checkLeases applies the settlements to in-memory copies of the ledgers, only to fill in settle's results.
-func (t *txStore) checkLeases(outside, inTx context.Context, g *group, settle *storekit.Settle, newNotes map[string]bool) error {
+func (t *txStore) checkLeases(outside, inTx context.Context, g *group, settle *storeparts.Settle, newNotes map[string]bool) error {
 	// Use the local read concern, because both the transaction's snapshot and a majority read could be stale.
 	latest := t.mongo.collections.ledgers.Clone(options.Collection().SetReadConcern(readconcern.Local()))
 	earlier := listEarlier(settle)
@@ -97,7 +97,7 @@ func (t *txStore) checkLeases(outside, inTx context.Context, g *group, settle *s
 
 // listEarlier returns the events that must be finished before those being settled, to preserve the order of their key
 // or partition.
-func listEarlier(settle *storekit.Settle) (earlier []delivery.Range) {
+func listEarlier(settle *storeparts.Settle) (earlier []delivery.Range) {
 	for _, partition := range settle.Partitions() {
 		for _, ref := range settle.Earlier(partition) {
 			earlier = append(earlier, delivery.Range{Partition: partition, From: ref.Sequence, To: ref.Sequence})
@@ -136,7 +136,7 @@ func (t *txStore) finishEarlier(inTx context.Context, g *group, d *ledgerDocumen
 
 // insertNotes writes a note for each event, and returns the IDs of the notes that didn't exist yet. It uses upserts
 // because a duplicate key error would abort the transaction.
-func (t *txStore) insertNotes(ctx context.Context, g *group, settle *storekit.Settle) (map[string]bool, error) {
+func (t *txStore) insertNotes(ctx context.Context, g *group, settle *storeparts.Settle) (map[string]bool, error) {
 	var ids []string
 	var models []mongo.WriteModel
 	for _, p := range settle.Partitions() {

@@ -6,8 +6,9 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Sequence numbers must have no gaps, so an append locks its partitions' rows until it commits. append_write.go
@@ -30,19 +31,19 @@ type appendCall struct {
 // Append implements [rheo.Store]. Concurrent calls share a transaction.
 func (m *mysqlStore) Append(ctx context.Context, r store.AppendRequest, events []rheo.Event) (stored []rheo.Event, duplicates int, err error) {
 	call := &appendCall{request: r, events: pointersTo(slices.Clone(events))}
-	size := storekit.Size{Events: len(events), Bytes: totalSize(call.events)}
+	size := storeparts.Size{Events: len(events), Bytes: totalSize(call.events)}
 	// A large append isn't combined with other calls, so its payloads don't have to be copied.
 	isLarge := size.Bytes > maxScriptBytes
 	err = m.withStream(ctx, r.Stream, func(s *stream) (err error) {
 		switch {
-		case storekit.CheckPartitions(r.Partitions, s.partitions) != nil:
-			err = storekit.ErrNoStream
+		case storeparts.CheckPartitions(r.Partitions, s.partitions) != nil:
+			err = storeparts.ErrNoStream
 		case len(events) == 0:
 		case len(r.Expected) > 0 || isLarge:
 			err = m.appendCalls(ctx, s, []*appendCall{call})
 		default:
 			for _, e := range call.events {
-				*e = storekit.CloneEvent(e)
+				*e = storequery.CloneEvent(e)
 			}
 			_, err = s.combinerFor(call.events).Do(ctx, call, size)
 		}
@@ -62,7 +63,7 @@ func (m *mysqlStore) Append(ctx context.Context, r store.AppendRequest, events [
 			stored[i] = *first
 			duplicates++
 		default:
-			stored[i] = storekit.CloneEvent(first)
+			stored[i] = storequery.CloneEvent(first)
 			duplicates++
 		}
 	}
@@ -75,15 +76,15 @@ func (m *mysqlStore) Append(ctx context.Context, r store.AppendRequest, events [
 	return stored, duplicates, nil
 }
 
-func (m *mysqlStore) newCombiner(s *stream) *storekit.Combiner[*appendCall] {
-	return &storekit.Combiner[*appendCall]{
+func (m *mysqlStore) newCombiner(s *stream) *storeparts.Combiner[*appendCall] {
+	return &storeparts.Combiner[*appendCall]{
 		Life: &m.life,
 		Run:  func(ctx context.Context, calls []*appendCall) error { return m.appendCalls(ctx, s, calls) },
 	}
 }
 
 // combinerFor gives large single-partition appends a combiner per partition, so that they can run in parallel.
-func (s *stream) combinerFor(events []*rheo.Event) *storekit.Combiner[*appendCall] {
+func (s *stream) combinerFor(events []*rheo.Event) *storeparts.Combiner[*appendCall] {
 	const large = 32
 	if len(events) >= large {
 		if partitions := partitionsOf(events); len(partitions) == 1 && partitions[0] < s.partitions {

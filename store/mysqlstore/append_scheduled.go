@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // A due event must leave the scheduled table and enter the log in one transaction, or a crash would lose or duplicate
@@ -26,7 +26,7 @@ func (m *mysqlStore) AppendScheduled(ctx context.Context, name string, events []
 		return 0, err
 	}
 	for len(events) > 0 {
-		c := &appendCall{events: pointersTo(storekit.EventsOf(events))}
+		c := &appendCall{events: pointersTo(storeparts.EventsOf(events))}
 		for some := range slices.Chunk(events, maxListed) {
 			names := tableOfNames(some)
 			c.steps = append(c.steps,
@@ -59,7 +59,7 @@ func (m *mysqlStore) findFree(ctx context.Context, s *stream, events []rheo.Sche
 	}
 	indexes, err := m.pool.runSteps(ctx, []step{find("")})
 	if err == nil && len(indexes) == len(events) {
-		lock := m.newLock(s, partitionsOf(pointersTo(storekit.EventsOf(events))), "")
+		lock := m.newLock(s, partitionsOf(pointersTo(storeparts.EventsOf(events))), "")
 		indexes, err = m.runScript(ctx, script{level: readCommitted, steps: []step{lock, find(skipLocked)}})
 	}
 	slices.Sort(indexes)

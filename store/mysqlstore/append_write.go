@@ -10,8 +10,8 @@ import (
 	"strconv"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // New events are written to the log in one of two ways. writeAtOnce sends the whole transaction in one round trip, as a
@@ -78,7 +78,7 @@ func (c *appendCall) level() isolation {
 // newLock returns a step that locks the partitions against other appends. The option is empty or SKIP LOCKED. With SKIP
 // LOCKED, ErrNoStream can also mean that another transaction holds the lock.
 func (m *mysqlStore) newLock(s *stream, partitions []int, option string) step {
-	return newCheck(m.newStatement("locked-partitions", s.id, commaList(partitions), newClause(option)), len(partitions), storekit.ErrNoStream)
+	return newCheck(m.newStatement("locked-partitions", s.id, commaList(partitions), newClause(option)), len(partitions), storeparts.ErrNoStream)
 }
 
 func (m *mysqlStore) listChecks(s *stream, c *appendCall, added []*rheo.Event) []step {
@@ -140,7 +140,7 @@ func (q *session) stageEvents(ctx context.Context, events []*rheo.Event) ([]stag
 	for _, e := range events {
 		e.Sequence = 0
 	}
-	unused := &stream{id: storekit.RandomVersion()}
+	unused := &stream{id: storeparts.RandomVersion()}
 	if err := unused.insertEvents(ctx, q, "insert-staged", events); err != nil {
 		return nil, err
 	}
@@ -181,7 +181,7 @@ func (s *stream) extendPartition(ctx context.Context, q *session, events []*rheo
 		return err
 	}
 	if n, err := result.RowsAffected(); err != nil || n == 0 {
-		return cmp.Or(err, storekit.ErrNoStream)
+		return cmp.Or(err, storeparts.ErrNoStream)
 	}
 	last, err := result.LastInsertId()
 	if err != nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Every statement outside readSettings goes through a session, which borrows a connection from the user's pool, adds
@@ -231,10 +230,10 @@ func (m *mysqlStore) useConn(ctx context.Context, conn *sql.Conn, tag string, ru
 	q := &session{store: m, conn: conn, tag: tag}
 	err := run(q)
 	if q.isBroken || needsOtherServer(err) {
-		storekit.DiscardConn(conn)
+		storeparts.DiscardConn(conn)
 	}
 	if needsOtherServer(err) && m.resets.Allow() {
-		storekit.DiscardIdleConns(ctx, m.db)
+		storeparts.DiscardIdleConns(ctx, m.db)
 	}
 	return err
 }

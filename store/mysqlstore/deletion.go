@@ -5,7 +5,7 @@ import (
 	"errors"
 	"math"
 
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // Deleting a stream with a billion events in one transaction would take hours and block other calls. Instead, one short
@@ -15,7 +15,7 @@ import (
 // DeleteStream implements [rheo.Store].
 func (m *mysqlStore) DeleteStream(ctx context.Context, name string) error {
 	s, err := m.readStream(ctx, name)
-	if errors.Is(err, storekit.ErrNoStream) {
+	if errors.Is(err, storeparts.ErrNoStream) {
 		m.resumeDeletions(ctx)
 	}
 	if err != nil {
@@ -36,7 +36,7 @@ func (m *mysqlStore) DeleteStream(ctx context.Context, name string) error {
 		}
 		return q.execEach(ctx, s.id, "delete-partitions", "delete-stream", "note-deleted")
 	})
-	if errors.Is(err, storekit.ErrNoStream) {
+	if errors.Is(err, storeparts.ErrNoStream) {
 		m.resumeDeletions(ctx)
 	}
 	if err != nil {
@@ -61,7 +61,7 @@ func (m *mysqlStore) DeleteGroup(ctx context.Context, streamName, name string) e
 		}
 		return q.deleteGroup(ctx, row.id)
 	})
-	if errors.Is(err, storekit.ErrNoGroup) {
+	if errors.Is(err, storeparts.ErrNoGroup) {
 		m.resumeDeletions(ctx)
 	}
 	if err != nil {
@@ -119,7 +119,7 @@ func (m *mysqlStore) removeDeleted(ctx context.Context, steps int) error {
 		return err
 	}
 	// A user's transaction can commit events after their stream has been deleted.
-	arrivals, err := queryRows(ctx, m.pool, scanNumber, "staged-without-stream", storekit.MaxMovedEvents)
+	arrivals, err := queryRows(ctx, m.pool, scanNumber, "staged-without-stream", storeparts.MaxMovedEvents)
 	if err != nil || len(arrivals) == 0 {
 		return err
 	}

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Package delivery decides how fetches, renewals and settlements change a ledger, the row with a group's progress in
@@ -153,7 +153,7 @@ func (g *group) querySnapshot(
 		return s, false, err
 	}
 	if s.Config == "" {
-		return s, false, storekit.ErrNoGroup
+		return s, false, storeparts.ErrNoGroup
 	}
 	return s, hasStaged, nil
 }

@@ -7,10 +7,10 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file reads the events that a fetch has leased, and finds those that match a group's filter.
@@ -36,7 +36,7 @@ func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, rang
 		byPartition[r.Partition] = store.Range{From: r.From, To: r.To}
 	}
 	return storeparts.SelectTogether(where, byPartition, limit, func(within map[int]store.Range) iter.Seq2[*rheo.Event, error] {
-		query := storekit.PlanSearch(request, g.stream.partitions, within)
+		query := storequery.PlanSearch(request, g.stream.partitions, within)
 		return g.stream.walkEvents(ctx, g.session, statement, query, g.session.store.throughIndex("PRIMARY"))
 	})
 }

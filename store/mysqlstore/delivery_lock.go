@@ -9,7 +9,6 @@ import (
 
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/delivery"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file locks ledgers (a group's progress, one row per partition), lets package delivery plan a change, and writes
@@ -104,7 +103,7 @@ func (g *group) beginAndLock(ctx context.Context, tx *session, form scriptForm, 
 	}
 	s, err := g.queryLocked(m, q, isLocked, sendAllLedgers, query)
 	if err == nil && len(s.Rows) < len(q.Partitions) {
-		err = storekit.ErrNoGroup
+		err = storeparts.ErrNoGroup
 	}
 	return s, err
 }
@@ -123,7 +122,7 @@ func (g *group) lockLedgers(ctx context.Context, tx *session, queue ledgerQueue,
 		return err
 	}, "lock-ledgers", g.lockedLedgers(tx.store, queue, q.Partitions))
 	if err != nil || len(rows) < len(q.Partitions) {
-		return s, cmp.Or(err, storekit.ErrNoGroup)
+		return s, cmp.Or(err, storeparts.ErrNoGroup)
 	}
 	if len(rows) > 0 && !isInTx {
 		return s, storeparts.ErrMySQLTxEnded
@@ -139,7 +138,7 @@ func (g *group) lockLedgers(ctx context.Context, tx *session, queue ledgerQueue,
 	}
 	hasAllBounds := copyBounds(rows, s.Rows)
 	if q.WithBounds && !hasAllBounds {
-		return s, storekit.ErrNoStream
+		return s, storeparts.ErrNoStream
 	}
 	s.Rows = rows
 	return s, nil

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/delivery"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file writes ledgers (a group's progress, one row per partition), with or without locks. A swap is an UPDATE that
@@ -120,7 +120,7 @@ func (g *groupStorage) swapEach(ctx context.Context, u ledgerUpdate) error {
 	m := g.session.store
 	locked := g.group.lockedLedgers(m, noQueue, u.partitions)
 	versions, err := m.runScript(ctx, script{steps: []step{
-		newCheck(locked, len(u.partitions), storekit.ErrNoGroup),
+		newCheck(locked, len(u.partitions), storeparts.ErrNoGroup),
 		{statement: u.statement},
 		{statement: m.newStatement("versions", locked), isQuery: true},
 	}})

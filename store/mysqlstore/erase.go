@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
-	"github.com/rheo-go/rheo/store/storekit"
 	"github.com/rheo-go/rheo/store/waiting"
 )
 
@@ -63,7 +63,7 @@ func (g *group) finishEvents(ctx context.Context, q *session, row *groupRow, ran
 			if err != nil {
 				return nil, err
 			}
-			if c.Waiting, _, err = waiting.Finish(ctx, c.Ledger, waitingRows{q}, storekit.LedgerRanges(ranges[c.Partition])); err != nil {
+			if c.Waiting, _, err = waiting.Finish(ctx, c.Ledger, waitingRows{q}, storeparts.LedgerRanges(ranges[c.Partition])); err != nil {
 				return nil, err
 			}
 			c.Revived = ranges[c.Partition]

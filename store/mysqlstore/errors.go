@@ -10,8 +10,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file maps driver and server errors to those of package rheo. A lost connection is ErrUnavailable for a read, but
@@ -99,7 +99,7 @@ func storeError(ctx context.Context, err error, does intent) error {
 	case code != 0:
 		return serverError(err, does)
 	case does == writing && !errors.Is(err, driver.ErrBadConn): // ErrBadConn means that nothing was sent
-		return storekit.UnknownError("MySQL", true, err)
+		return storeparts.UnknownError("MySQL", true, err)
 	case ctx.Err() != nil:
 		return fmt.Errorf("the context ended before MySQL answered: %w", ctx.Err())
 	case errors.Is(err, mysql.ErrInvalidConn): // the driver doesn't distinguish a timeout from a lost connection
@@ -139,7 +139,7 @@ func serverError(err error, does intent) error {
 		return fmt.Errorf("%w: MySQL refuses the login; check the user and the password: %w", rheo.ErrRefused, err)
 	case codeDiskFull, codeTableFull, codeTooManyConnections, codeUserConnections, codeUserLimit, codeTooManyStatements, codeQueryTimeout,
 		codeOffline:
-		return storekit.BusyError("MySQL", err)
+		return storeparts.BusyError("MySQL", err)
 	case codePacketTooLarge, codeUnsafeUpdate, codeUnknownVariable, codeBinlogCacheFull, codeNoDefault, codeWrongValue, codeStatementLog,
 		codeCheckFailed: // their SQLSTATE is too generic for BlamesCall
 		return fmt.Errorf("%w: %w", rheo.ErrRefused, err)
@@ -149,10 +149,10 @@ func serverError(err error, does intent) error {
 		return fmt.Errorf("%w: conflict with another transaction; roll back yours if you have one, and try again: %w", rheo.ErrUnavailable, err)
 	case needsOtherServer(err):
 		return fmt.Errorf("%w: the server is read-only, or has lost its cluster: %w", rheo.ErrUnavailable, err)
-	case storekit.BlamesCall(string(server.SQLState[:])):
+	case storeparts.BlamesCall(string(server.SQLState[:])):
 		return fmt.Errorf("%w: %w", rheo.ErrRefused, err)
 	}
-	return storekit.UnknownError("MySQL", does == writing, err)
+	return storeparts.UnknownError("MySQL", does == writing, err)
 }
 
 func canRetry(err error) bool {

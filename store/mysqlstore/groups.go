@@ -47,7 +47,7 @@ func scanGroup(rows *sql.Rows, r *groupRow) error {
 	return r.decode()
 }
 
-func (r *groupRow) identity() string { return storekit.Identity(time.UnixMicro(r.createdAt), r.id) }
+func (r *groupRow) identity() string { return storeparts.Identity(time.UnixMicro(r.createdAt), r.id) }
 
 func (r *groupRow) decode() (err error) {
 	r.config, err = settings.DecodeGroup(string(r.encoded))
@@ -57,7 +57,7 @@ func (r *groupRow) decode() (err error) {
 func (s *stream) readGroupRow(ctx context.Context, q *session, name string) (*groupRow, error) {
 	rows, err := queryRows(ctx, q, scanGroup, "find-group", s.id, name)
 	if err != nil || len(rows) == 0 {
-		return nil, cmp.Or(err, storekit.ErrNoGroup)
+		return nil, cmp.Or(err, storeparts.ErrNoGroup)
 	}
 	return &rows[0], nil
 }
@@ -89,7 +89,7 @@ func (m *mysqlStore) readGroup(ctx context.Context, streamName, name string) (*g
 		return nil, err
 	}
 	row, err := s.readGroupRow(ctx, m.pool, name)
-	if errors.Is(err, storekit.ErrNoGroup) {
+	if errors.Is(err, storeparts.ErrNoGroup) {
 		s.groups.Delete(name)
 	}
 	if err != nil {
@@ -134,7 +134,7 @@ func (m *mysqlStore) EnsureGroup(ctx context.Context, streamName, name string, w
 	}
 	edit := settings.EnsureGroup(ctx, wanted)
 	existing, err := s.readGroupRow(ctx, m.pool, name)
-	if err != nil && !errors.Is(err, storekit.ErrNoGroup) {
+	if err != nil && !errors.Is(err, storeparts.ErrNoGroup) {
 		return err
 	}
 	// Avoid the stream lock if nothing changes, because a repair of any group can hold that lock for a long time.
@@ -149,7 +149,7 @@ func (m *mysqlStore) EnsureGroup(ctx context.Context, streamName, name string, w
 	}
 	return m.changeStream(ctx, s, func(q *session) error {
 		row, err := s.readGroupRow(ctx, q, name)
-		if errors.Is(err, storekit.ErrNoGroup) {
+		if errors.Is(err, storeparts.ErrNoGroup) {
 			return s.createGroup(ctx, q, name, wanted, after)
 		}
 		if err != nil {
@@ -168,7 +168,7 @@ func (s *stream) createGroup(ctx context.Context, q *session, name string, wante
 	if err != nil {
 		return err
 	}
-	id := storekit.RandomVersion()
+	id := storeparts.RandomVersion()
 	if _, err := q.exec(ctx, "create-group", id, s.id, name, private(config.Document()), q.store.nowInSQL()); err != nil {
 		return err
 	}
@@ -181,7 +181,7 @@ func (s *stream) createGroup(ctx context.Context, q *session, name string, wante
 func (q *session) createLedgers(ctx context.Context, group int64, cursors []int64) error {
 	ledgers := make([]clause, len(cursors))
 	for partition, cursor := range cursors {
-		ledgers[partition] = newRow(group, partition, -storekit.RandomVersion(), cursor, cursor, "")
+		ledgers[partition] = newRow(group, partition, -storeparts.RandomVersion(), cursor, cursor, "")
 	}
 	_, err := q.exec(ctx, "create-ledgers", commaList(ledgers))
 	return err
@@ -193,7 +193,7 @@ func (s *stream) findCursors(ctx context.Context, q *session, after []int64) ([]
 	first, _, err := s.readPartitions(ctx, q)
 	// If the lengths differ, the sequences were meant for a deleted stream with the same name.
 	if err != nil || len(after) != len(first) {
-		return nil, cmp.Or(err, storekit.ErrNoStream)
+		return nil, cmp.Or(err, storeparts.ErrNoStream)
 	}
 	cursors := make([]int64, len(first))
 	for partition := range cursors {
@@ -362,7 +362,7 @@ func describeGroup(rows []progressRow) (rheo.GroupInfo, error) {
 		r.letters.addTo(&info)
 	}
 	head.group.config.Describe(&info, now)
-	storekit.SumPartitions(&info)
+	storeparts.SumPartitions(&info)
 	return info, nil
 }
 

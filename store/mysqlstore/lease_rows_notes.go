@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A note is an acknowledgement that is in a lease row but not yet in the ledger (lease_rows.go). This file finds the
@@ -22,7 +22,7 @@ import (
 // ledger.
 func (m *mysqlStore) FinishTx(ctx context.Context, stream, group string, leases []store.Lease) error {
 	withRows := slices.DeleteFunc(slices.Clone(leases), func(lease store.Lease) bool {
-		_, ref, err := storekit.ParseLease(&lease, store.MaxPartitions)
+		_, ref, err := storeparts.ParseLease(&lease, store.MaxPartitions)
 		return err != nil || !isMarked(ref.Claim)
 	})
 	if len(withRows) == 0 {
@@ -141,7 +141,7 @@ func (g *group) prepareExpired(ctx context.Context, tx *session, r *delivery.Row
 	if len(listStoredLeases(r)) == 0 {
 		return nil
 	}
-	l, err := storekit.DecodeLedger(r.Encoded, r.Cursor, r.Partition)
+	l, err := storeparts.DecodeLedger(r.Encoded, r.Cursor, r.Partition)
 	if err != nil {
 		return err
 	}

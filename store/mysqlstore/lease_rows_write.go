@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A ledger holds a group's progress in one partition, and some of its leases also have rows in which transactions
@@ -37,7 +37,7 @@ func storedOf(r *delivery.Row) *storedLedger { return r.Own.(*storedLedger) }
 func listStoredLeases(r *delivery.Row) []leaseRow {
 	stored := storedOf(r)
 	if stored.encoded != nil {
-		if l, err := storekit.DecodeLedger(stored.encoded, r.Cursor, r.Partition); err == nil {
+		if l, err := storeparts.DecodeLedger(stored.encoded, r.Cursor, r.Partition); err == nil {
 			stored.leases = listLeases(l, r.Partition)
 		}
 		stored.encoded = nil

@@ -160,7 +160,7 @@ func New(db *sql.DB, options *Options) *Store {
 	m.Engine = delivery.New(m.findDelivery)
 	m.EditDocument = m.editDocument
 	m.pool = &session{store: m}
-	m.settings = storekit.SettingsCheck{Find: m.findBadSettings, HasStreams: m.hasStreams, Logger: m.options.Logger}
+	m.settings = storeparts.SettingsCheck{Find: m.findBadSettings, HasStreams: m.hasStreams, Logger: m.options.Logger}
 	m.clock.Override = m.options.Clock
 	m.statements = loadStatements(m.options.Prefix)
 	m.err = checkPrefix(m.options.Prefix)
@@ -187,10 +187,10 @@ type mysqlStore struct {
 	options    Options
 	statements map[string]string
 	err        error // set if New got invalid arguments; every call returns it
-	clock      storekit.DatabaseClock
-	life       storekit.Lifetime
-	settings   storekit.SettingsCheck
-	resets     storekit.Throttle
+	clock      storeparts.DatabaseClock
+	life       storeparts.Lifetime
+	settings   storeparts.SettingsCheck
+	resets     storeparts.Throttle
 	orphans    waiting.Orphans
 
 	server  atomic.Pointer[server] // nil before the first statement

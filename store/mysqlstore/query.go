@@ -9,8 +9,8 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A query reads events in chunks and filters them in Go, because the server evaluates only some of the conditions
@@ -50,7 +50,7 @@ func (m *mysqlStore) Query(ctx context.Context, r store.QueryRequest) (events []
 
 // Query implements [rheo.SearchLog].
 func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []rheo.Event, more bool, err error) {
-	plan := storekit.PlanSearch(r, l.stream.partitions, within)
+	plan := storequery.PlanSearch(r, l.stream.partitions, within)
 	source, err := l.db.chooseSource(ctx, l.stream, &plan)
 	if err != nil {
 		return nil, false, err
@@ -74,12 +74,12 @@ func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[i
 // queryPage is like queryRows for events, but discards further rows once it has a page's worth of bytes. If isFull is
 // true, it may have discarded some.
 func (s *stream) queryPage(ctx context.Context, q *session, name string, args ...any) (events []rheo.Event, isFull bool, err error) {
-	var size storekit.PageSize
+	var size storequery.PageSize
 	var current *sql.Rows // detects a retry of the statement, which restarts the page
 	events, err = queryRows(ctx, q, func(rows *sql.Rows, e *rheo.Event) error {
 		if rows != current {
 			current = rows
-			size = storekit.PageSize{}
+			size = storequery.PageSize{}
 		}
 		if size.IsFull() {
 			return nil
@@ -94,7 +94,7 @@ func (s *stream) queryPage(ctx context.Context, q *session, name string, args ..
 
 // chooseSource picks the table and indexes for a query. The choice can't be left to the server: every index starts with
 // the stream ID, so its estimates often make the wrong index look as good as the right one.
-func (m *mysqlStore) chooseSource(ctx context.Context, s *stream, plan *storekit.QueryPlan) (clause, error) {
+func (m *mysqlStore) chooseSource(ctx context.Context, s *stream, plan *storequery.QueryPlan) (clause, error) {
 	switch {
 	case slices.ContainsFunc(plan.Where, func(p store.Predicate) bool { return p.Field == "id" && (p.Op == "=" || p.Op == "in") }):
 		return m.throughIndex("by_id"), nil
@@ -108,7 +108,7 @@ func (m *mysqlStore) chooseSource(ctx context.Context, s *stream, plan *storekit
 
 // chooseSourceForTime uses the by_time index if the user has created it. The schema omits that index because it slows
 // down every append.
-func (m *mysqlStore) chooseSourceForTime(ctx context.Context, s *stream, plan *storekit.QueryPlan) (clause, error) {
+func (m *mysqlStore) chooseSourceForTime(ctx context.Context, s *stream, plan *storequery.QueryPlan) (clause, error) {
 	hasIndex, err := m.hasTimeIndex(ctx)
 	if err != nil || !hasIndex {
 		return m.throughIndex("PRIMARY"), err
@@ -134,7 +134,7 @@ func (m *mysqlStore) throughIndex(names string) clause {
 }
 
 // walkEvents yields a query's candidate events in order. The caller must still check each against the conditions.
-func (s *stream) walkEvents(ctx context.Context, q *session, statement string, plan storekit.QueryPlan, source clause) iter.Seq2[*rheo.Event, error] {
+func (s *stream) walkEvents(ctx context.Context, q *session, statement string, plan storequery.QueryPlan, source clause) iter.Seq2[*rheo.Event, error] {
 	const maxChunk = 4096
 	return func(yield func(*rheo.Event, error) bool) {
 		if len(plan.Partitions) == 0 || plan.After >= plan.Until {

@@ -5,8 +5,8 @@ import (
 	"math"
 	"strings"
 
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file translates a query's conditions to SQL. The SQL may select too much, since Go rechecks every event, but
@@ -38,7 +38,7 @@ func translateOrder(r *store.QueryRequest) (order, following clause) {
 // maxMatchedKeys keeps a query within maxParameters. A query for more keys scans the log.
 const maxMatchedKeys = 60_000
 
-func translateQuery(plan *storekit.QueryPlan) list {
+func translateQuery(plan *storequery.QueryPlan) list {
 	where := []clause{matchSequences(plan), matchTime(plan)}
 	for _, p := range plan.Where {
 		if p.Op != "=" && p.Op != "in" {
@@ -58,7 +58,7 @@ func translateQuery(plan *storekit.QueryPlan) list {
 	return joinList(" AND ", where)
 }
 
-func matchSequences(plan *storekit.QueryPlan) clause {
+func matchSequences(plan *storequery.QueryPlan) clause {
 	if plan.Within == nil {
 		return newClause("part IN ($1) AND seq > $2 AND seq <= $3", commaList(plan.Partitions), plan.After, plan.Until)
 	}
@@ -70,7 +70,7 @@ func matchSequences(plan *storekit.QueryPlan) clause {
 	return newClause("($1)", joinList(" OR ", ranges))
 }
 
-func matchTime(plan *storekit.QueryPlan) clause {
+func matchTime(plan *storequery.QueryPlan) clause {
 	before := int64(math.MaxInt64)
 	if !plan.Before.IsZero() {
 		before = plan.Before.UnixMicro()

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Scheduled events have their own table, which is unique by stream, key and name, so scheduling a name again replaces
@@ -22,7 +22,7 @@ func (q *session) readScheduleStream(ctx context.Context, r store.ScheduleReques
 	if err != nil {
 		return nil, err
 	}
-	return &stream{id: row.id, name: r.Stream}, storekit.CheckPartitions(r.Partitions, row.config.Partitions)
+	return &stream{id: row.id, name: r.Stream}, storeparts.CheckPartitions(r.Partitions, row.config.Partitions)
 }
 
 // Schedule implements [rheo.Scheduler].
@@ -50,7 +50,7 @@ func (q *session) insertScheduled(ctx context.Context, r store.ScheduleRequest, 
 		rows := make([]clause, len(some))
 		for i := range some {
 			e := &some[i]
-			rows[i] = newRow(s.id, private(e.Key), private(e.Name), e.At.UnixMicro(), &e.Version, storekit.ScheduledBytes(e),
+			rows[i] = newRow(s.id, private(e.Key), private(e.Name), e.At.UnixMicro(), &e.Version, storeparts.ScheduledBytes(e),
 				e.Partition, e.Timestamp.UnixMicro(), &e.ID, &e.Type, encodeMetadata(&e.Event), private(e.Payload))
 		}
 		if _, err := q.exec(ctx, "schedule", commaList(rows)); err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // MySQL commits each schema change separately, so a migration can be interrupted halfway. Every statement of a
@@ -90,7 +90,7 @@ var errOtherMigrates = errors.New("another process is changing the schema")
 // runWithLease runs a plan's scripts while holding the schema lease, because a whole Galera cluster can hang if two
 // nodes create the same view at once. The lease is a row since GET_LOCK doesn't extend to other nodes.
 func (m *mysqlStore) runWithLease(ctx context.Context, plan schemaPlan) error {
-	holder := storekit.RandomVersion()
+	holder := storeparts.RandomVersion()
 	if err := m.createSchemaLease(ctx); err != nil {
 		return err
 	}
@@ -200,7 +200,7 @@ func (m *mysqlStore) findMissingMigrations(ctx context.Context) ([]string, error
 	version, err := queryRows(ctx, m.pool, scanVersion, "schema-version")
 	switch {
 	case errorCode(err) == codeNoTable:
-		version = []storekit.SchemaVersion{{}}
+		version = []storeparts.SchemaVersion{{}}
 	case err != nil:
 		return nil, err
 	}
@@ -210,6 +210,6 @@ func (m *mysqlStore) findMissingMigrations(ctx context.Context) ([]string, error
 	return all[min(version[0].Latest, len(all)):], version[0].Check(len(all))
 }
 
-func scanVersion(rows *sql.Rows, v *storekit.SchemaVersion) error {
+func scanVersion(rows *sql.Rows, v *storeparts.SchemaVersion) error {
 	return rows.Scan(&v.Latest, &v.Required)
 }

@@ -15,7 +15,7 @@ import (
 // A script can't ask the client what to do next. Instead it contains checks, which roll it back with an error:
 //
 //	script{steps: []step{
-//		newCheck(partitionsForUpdate, 2, storekit.ErrNoStream), // locks two rows, if both exist
+//		newCheck(partitionsForUpdate, 2, storeparts.ErrNoStream), // locks two rows, if both exist
 //		{statement: insert},
 //	}}
 type script struct {

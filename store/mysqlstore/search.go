@@ -7,8 +7,8 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file lets Rheo search a long log by time; see store.TimeMarks. Measuring a block of events reads only their
@@ -33,7 +33,7 @@ func (l searchLog) StreamID() string { return l.stream.identity }
 func (l searchLog) MeasuresCheaply() bool { return true }
 
 func (l searchLog) HasIndexFor(ctx context.Context, r store.QueryRequest) (bool, error) {
-	plan := storekit.PlanQuery(r, 0)
+	plan := storequery.PlanQuery(r, 0)
 	if l.stream.indexKeys && plan.Keys() != nil {
 		return true, nil
 	}
@@ -86,7 +86,7 @@ func (l searchLog) readEnds(ctx context.Context) ([]store.Block, error) {
 		return rows.Scan(&b.Partition, &b.First, &b.Last)
 	}, "partitions", l.stream.id)
 	if err == nil && len(ends) != l.stream.partitions {
-		return nil, storekit.ErrNoStream
+		return nil, storeparts.ErrNoStream
 	}
 	return ends, err
 }

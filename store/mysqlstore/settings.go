@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // Some connection settings silently change what a statement does. With sql_select_limit = 100, a read of 500 events
@@ -58,11 +58,11 @@ func listOverrides(settings map[string]string) (assignments []string) {
 // store, which has no streams yet, refuses to run with these settings; an existing one logs them at startup.
 func (s *Store) Advise(ctx context.Context) ([]string, error) {
 	found, err := s.mysql.findBadSettings(ctx)
-	found = slices.DeleteFunc(found, func(s storekit.BadSetting) bool { return s.IsTolerated }) // Inspect reports these
-	return storekit.Texts(found), err
+	found = slices.DeleteFunc(found, func(s storeparts.BadSetting) bool { return s.IsTolerated }) // Inspect reports these
+	return storeparts.Texts(found), err
 }
 
-func (m *mysqlStore) findBadSettings(ctx context.Context) (found []storekit.BadSetting, err error) {
+func (m *mysqlStore) findBadSettings(ctx context.Context) (found []storeparts.BadSetting, err error) {
 	if err := m.beginCall(ctx); err != nil {
 		return nil, err
 	}
@@ -71,15 +71,15 @@ func (m *mysqlStore) findBadSettings(ctx context.Context) (found []storekit.BadS
 		return nil, err
 	}
 	if settings["log_bin"] == "ON" && settings["binlog_format"] == "STATEMENT" {
-		found = append(found, storekit.BadSetting{Text: "binlog_format is STATEMENT: the server refuses some changes; set it to ROW"})
+		found = append(found, storeparts.BadSetting{Text: "binlog_format is STATEMENT: the server refuses some changes; set it to ROW"})
 	}
 	if packet, _ := strconv.Atoi(settings["max_allowed_packet"]); packet < 2<<20 {
-		found = append(found, storekit.BadSetting{
+		found = append(found, storeparts.BadSetting{
 			Text: "max_allowed_packet is " + settings["max_allowed_packet"] + ": large events cannot be stored; set it to 16M or more",
 		})
 	}
 	for _, defect := range listVersionDefects(settings["version"], m.options.Prefix) {
-		found = append(found, storekit.BadSetting{Text: defect.String(), IsTolerated: true})
+		found = append(found, storeparts.BadSetting{Text: defect.String(), IsTolerated: true})
 	}
 	return found, nil
 }

@@ -13,7 +13,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Statements identify a stream by the random ID of its row, which the process caches by name. If another process
@@ -27,10 +26,10 @@ type stream struct {
 	indexKeys  bool
 	groups     sync.Map // name → *group
 
-	mover        *storekit.Mover
-	appends      *storekit.Combiner[*appendCall]
-	largeAppends []*storekit.Combiner[*appendCall] // by partition
-	appended     []atomic.Int64                    // the last sequence that this process appended, by partition
+	mover        *storeparts.Mover
+	appends      *storeparts.Combiner[*appendCall]
+	largeAppends []*storeparts.Combiner[*appendCall] // by partition
+	appended     []atomic.Int64                      // the last sequence that this process appended, by partition
 	// checkDuplicatesFirst is how many more appends will look up duplicates before writing.
 	checkDuplicatesFirst atomic.Int64
 	moveStagedFirst      atomic.Int64             // the same countdown, for moving transactions' events first
@@ -59,7 +58,7 @@ func (q *session) readStreamRow(ctx context.Context, name string) (streamRow, er
 		return rows.Scan(&r.id, &r.createdAt, &document, &r.hasStaged, &isInTx)
 	}, statement, name)
 	if err != nil || len(rows) == 0 {
-		return streamRow{}, cmp.Or(err, storekit.ErrNoStream)
+		return streamRow{}, cmp.Or(err, storeparts.ErrNoStream)
 	}
 	if q.isUsersTx && !isInTx {
 		return streamRow{}, storeparts.ErrMySQLTxEnded
@@ -72,7 +71,7 @@ func (q *session) readStreamRow(ctx context.Context, name string) (streamRow, er
 // the events of committed transactions into the log.
 func (m *mysqlStore) readStream(ctx context.Context, name string) (*stream, error) {
 	row, err := m.pool.readStreamRow(ctx, name)
-	if errors.Is(err, storekit.ErrNoStream) {
+	if errors.Is(err, storeparts.ErrNoStream) {
 		m.streams.Delete(name)
 	}
 	if err != nil {
@@ -91,7 +90,7 @@ func (m *mysqlStore) readSameStream(ctx context.Context, name, id string) (*stre
 	if err != nil {
 		return nil, err
 	}
-	return s, storekit.CheckStreamID(id, s.identity)
+	return s, storeparts.CheckStreamID(id, s.identity)
 }
 
 func (m *mysqlStore) cacheStream(name string, row streamRow) *stream {
@@ -99,7 +98,7 @@ func (m *mysqlStore) cacheStream(name string, row streamRow) *stream {
 		return s
 	}
 	s := &stream{id: row.id, name: name, partitions: row.config.Partitions, indexKeys: row.config.IndexKeys}
-	s.identity = storekit.Identity(time.UnixMicro(row.createdAt), row.id)
+	s.identity = storeparts.Identity(time.UnixMicro(row.createdAt), row.id)
 	s.mover = m.newMover(s)
 	s.appends = m.newCombiner(s)
 	s.appended = make([]atomic.Int64, s.partitions)
@@ -139,7 +138,7 @@ func (m *mysqlStore) withStream(ctx context.Context, name string, use func(*stre
 func (m *mysqlStore) changeStream(ctx context.Context, s *stream, change func(*session) error) error {
 	err := m.runTransaction(ctx, readCommitted, func(q *session) error {
 		if n, err := q.exec(ctx, "lock-stream", s.id); err != nil || n == 0 {
-			return cmp.Or(err, storekit.ErrNoStream)
+			return cmp.Or(err, storeparts.ErrNoStream)
 		}
 		return change(q)
 	})
@@ -168,7 +167,7 @@ func (m *mysqlStore) EnsureStream(ctx context.Context, name string, wanted rheo.
 	}
 	for {
 		row, err := m.pool.readStreamRow(ctx, name)
-		if errors.Is(err, storekit.ErrNoStream) {
+		if errors.Is(err, storeparts.ErrNoStream) {
 			if err := m.createStream(ctx, name, wanted); errorCode(err) != codeDuplicate {
 				return err
 			}
@@ -195,7 +194,7 @@ func (m *mysqlStore) createStream(ctx context.Context, name string, wanted rheo.
 	if err != nil {
 		return err
 	}
-	id := storekit.RandomVersion()
+	id := storeparts.RandomVersion()
 	partitions := make([]clause, config.Partitions)
 	for partition := range partitions {
 		partitions[partition] = newRow(id, partition)
@@ -219,7 +218,7 @@ func (m *mysqlStore) Streams(ctx context.Context, names ...string) ([]rheo.Strea
 		return infos, err
 	}
 	for _, name := range staged {
-		if _, err := m.readStream(ctx, name); err != nil && !errors.Is(err, storekit.ErrNoStream) {
+		if _, err := m.readStream(ctx, name); err != nil && !errors.Is(err, storeparts.ErrNoStream) {
 			return nil, err
 		}
 	}
@@ -244,7 +243,7 @@ func (m *mysqlStore) describeStreams(ctx context.Context, names []string) (infos
 	for i, r := range rows {
 		if i == 0 || rows[i-1].name != r.name {
 			info := rheo.StreamInfo{Name: r.name, CreatedAt: time.UnixMicro(r.createdAt).UTC()}
-			info.ID = storekit.Identity(info.CreatedAt, r.id)
+			info.ID = storeparts.Identity(info.CreatedAt, r.id)
 			config, err := settings.DecodeStream(string(r.config))
 			if err != nil {
 				return nil, nil, err
@@ -275,7 +274,7 @@ func scanPartition(rows *sql.Rows, r *partitionRow) error {
 func (s *stream) readPartitions(ctx context.Context, q *session) (first, last []int64, err error) {
 	rows, err := queryRows(ctx, q, scanPartition, "partitions", s.id)
 	if err != nil || len(rows) < s.partitions {
-		return nil, nil, cmp.Or(err, storekit.ErrNoStream)
+		return nil, nil, cmp.Or(err, storeparts.ErrNoStream)
 	}
 	for _, r := range rows {
 		first = append(first, r.first)
@@ -288,7 +287,7 @@ func (s *stream) readPartitions(ctx context.Context, q *session) (first, last []
 func (s *stream) lockPartitions(ctx context.Context, q *session, partitions []int) (last map[int]int64, err error) {
 	rows, err := queryRows(ctx, q, scanPartition, "lock-partitions", s.id, commaList(partitions))
 	if err != nil || len(rows) < len(partitions) {
-		return nil, cmp.Or(err, storekit.ErrNoStream)
+		return nil, cmp.Or(err, storeparts.ErrNoStream)
 	}
 	last = make(map[int]int64, len(rows))
 	for _, r := range rows {

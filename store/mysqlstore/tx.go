@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file runs appends in the user's transaction, and tx_ack.go runs acknowledgements. An append only stages its
@@ -48,7 +48,7 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	if !ok {
 		return nil, fmt.Errorf("%w: a MySQL transaction needs a store from package mysqlstore, not %T", rheo.ErrUnsupported, s)
 	}
-	if err := storekit.CheckSQLTx(t.tx); err != nil {
+	if err := storeparts.CheckSQLTx(t.tx); err != nil {
 		return nil, err
 	}
 	// A wrapper may prepare and cache every distinct SQL text, as GORM does with PrepareStmt, so all values must be
@@ -81,7 +81,7 @@ func (t *txStore) Streams(ctx context.Context, names ...string) (infos []rheo.St
 		row, err := t.tx.readStreamRow(ctx, name)
 		if err == nil {
 			infos = append(infos, rheo.StreamInfo{Name: name, Config: row.config.StreamConfig})
-		} else if !errors.Is(err, storekit.ErrNoStream) {
+		} else if !errors.Is(err, storeparts.ErrNoStream) {
 			return nil, err
 		}
 	}
@@ -111,7 +111,7 @@ func (t *txStore) Append(ctx context.Context, r store.AppendRequest, events []rh
 	for _, e := range staged {
 		e.Sequence = 0
 	}
-	if err := storekit.CheckPartitions(r.Partitions, s.partitions); err != nil {
+	if err := storeparts.CheckPartitions(r.Partitions, s.partitions); err != nil {
 		return nil, 0, err
 	}
 	if !r.NewIDs {

@@ -11,7 +11,6 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file acknowledges events in the user's transaction. If their leases have rows (lease_rows.go), one statement
@@ -65,10 +64,10 @@ type ackItem struct {
 }
 
 func newTxAck(g *group, tx *session, settlements []store.Settlement) *txAck {
-	a := &txAck{group: g, tx: tx, state: storekit.RandomVersion(), hasRows: len(settlements) > 0}
+	a := &txAck{group: g, tx: tx, state: storeparts.RandomVersion(), hasRows: len(settlements) > 0}
 	isListed := make(map[int64]bool, len(settlements))
 	for i := range settlements {
-		partition, ref, err := storekit.ParseLease(&settlements[i].Lease, g.stream.partitions)
+		partition, ref, err := storeparts.ParseLease(&settlements[i].Lease, g.stream.partitions)
 		if err != nil || !isMarked(ref.Claim) {
 			a.hasRows = false
 			continue
@@ -149,7 +148,7 @@ func (a *txAck) checkEarlier(ctx context.Context) error {
 		if r.ledger.Encoded == nil {
 			continue
 		}
-		l, err := storekit.DecodeLedger(r.ledger.Encoded, r.ledger.Cursor, r.ledger.Partition)
+		l, err := storeparts.DecodeLedger(r.ledger.Encoded, r.ledger.Cursor, r.ledger.Partition)
 		if err != nil {
 			return err
 		}
@@ -199,11 +198,11 @@ func (a *txAck) explainRefusals(ctx context.Context) ([]error, error) {
 		case row.claim == item.claim && row.state == rowOpen:
 			return nil, storeparts.ErrMySQLTxEnded
 		case row.claim == item.claim && row.state == rowGivenUp:
-			results[item.index] = storekit.ErrGivenUp
+			results[item.index] = storeparts.ErrGivenUp
 		case row.claim != item.claim || row.state != a.state || isAccepted[item.id]:
-			results[item.index] = storekit.ErrLeaseLost
+			results[item.index] = storeparts.ErrLeaseLost
 		case isRefused[item.after]:
-			results[item.index] = storekit.ErrEarlierOpen
+			results[item.index] = storeparts.ErrEarlierOpen
 			early = append(early, row)
 		default:
 			isAccepted[item.id] = true

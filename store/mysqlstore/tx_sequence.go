@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Events that a user's transaction has staged have an arrival number but no sequence. After the commit, this file moves
@@ -18,7 +18,7 @@ import (
 // partitions, checks that the events are all still staged, copies them into the log and deletes them. If another
 // process got there first, the check fails and the step plans again.
 
-// stagedMove moves one stream's staged events into the log. Its storekit.Mover runs only one step at a time.
+// stagedMove moves one stream's staged events into the log. Its storeparts.Mover runs only one step at a time.
 type stagedMove struct {
 	store  *mysqlStore
 	stream *stream
@@ -27,9 +27,9 @@ type stagedMove struct {
 	limit int
 }
 
-func (m *mysqlStore) newMover(s *stream) *storekit.Mover {
+func (m *mysqlStore) newMover(s *stream) *storeparts.Mover {
 	move := &stagedMove{store: m, stream: s, limit: 128}
-	return storekit.NewMover(&m.life, m.watcher.hubs.Stream(s.name).Hub(), move.step)
+	return storeparts.NewMover(&m.life, m.watcher.hubs.Stream(s.name).Hub(), move.step)
 }
 
 var errStagedFirst = errors.New("the stream may have staged events")
@@ -74,23 +74,23 @@ type stagedBatch struct {
 	newest int64       // at least the arrival number of the newest staged event
 }
 
-// step is a [storekit.MoveStep]. It is idempotent, so an interrupted step is reported like an interrupted read.
-func (p *stagedMove) step(ctx context.Context, wait bool) (storekit.Moved, error) {
+// step is a [storeparts.MoveStep]. It is idempotent, so an interrupted step is reported like an interrupted read.
+func (p *stagedMove) step(ctx context.Context, wait bool) (storeparts.Moved, error) {
 	m := p.store
 	s := p.stream
 	batch, err := p.chooseBatch(ctx)
 	if err != nil || len(batch.rows) == 0 {
-		return storekit.Moved{}, err
+		return storeparts.Moved{}, err
 	}
 	dropped, err := p.moveRows(ctx, batch.rows, wait)
 	switch {
-	case errors.Is(err, storekit.ErrNoStream): // the stream was deleted, or a locked partition was skipped
-		return storekit.Moved{IsBusy: !wait}, nil
+	case errors.Is(err, storeparts.ErrNoStream): // the stream was deleted, or a locked partition was skipped
+		return storeparts.Moved{IsBusy: !wait}, nil
 	case errors.Is(err, rheo.ErrAmbiguous):
 		// Keep only the text, because a wrapped cause would still match ErrAmbiguous.
-		return storekit.Moved{}, storeError(ctx, errors.New(err.Error()), reading)
+		return storeparts.Moved{}, storeError(ctx, errors.New(err.Error()), reading)
 	case err != nil:
-		return storekit.Moved{}, err
+		return storeparts.Moved{}, err
 	}
 	m.watcher.wakeStream(s.name)
 	if report := m.reportDropped.Load(); report != nil {
@@ -98,7 +98,7 @@ func (p *stagedMove) step(ctx context.Context, wait bool) (storekit.Moved, error
 			(*report)(ctx, store.DroppedEvent{Stream: s.name, Partition: e.Partition, ID: e.ID, Type: e.Type})
 		}
 	}
-	return storekit.Moved{Last: batch.rows[len(batch.rows)-1].arrival, Newest: batch.newest}, nil
+	return storeparts.Moved{Last: batch.rows[len(batch.rows)-1].arrival, Newest: batch.newest}, nil
 }
 
 // chooseBatch returns the oldest staged events. It needs no lock, because if another process moves some of them in the
@@ -113,7 +113,7 @@ func (p *stagedMove) chooseBatch(ctx context.Context) (batch stagedBatch, err er
 	if err != nil || len(rows) == 0 {
 		return batch, err
 	}
-	for i, bytes := 0, 0; i < len(rows) && bytes < storekit.MaxMovedBytes; i++ {
+	for i, bytes := 0, 0; i < len(rows) && bytes < storeparts.MaxMovedBytes; i++ {
 		batch.rows = append(batch.rows, rows[i].stagedRow)
 		batch.newest = rows[i].arrival
 		bytes += rows[i].bytes
@@ -121,7 +121,7 @@ func (p *stagedMove) chooseBatch(ctx context.Context) (batch stagedBatch, err er
 	if len(batch.rows) == len(rows) && len(rows) < p.limit {
 		return batch, nil
 	}
-	p.limit = min(2*len(batch.rows), storekit.MaxMovedEvents)
+	p.limit = min(2*len(batch.rows), storeparts.MaxMovedEvents)
 	newest, err := queryRows(ctx, p.store.pool, scanNumber, "newest-staged", p.stream.id)
 	batch.newest = slices.Max(append(newest, batch.newest))
 	return batch, err

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/storeparts"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // MySQL has no notifications, so one goroutine polls the change counters of every stream that has consumers, and wakes
@@ -86,7 +85,7 @@ func (m *mysqlStore) pollChanges(ctx context.Context) {
 	const delayAfterFailure = time.Second
 	counters := make(map[string]streamCounters)
 	var chooser streamChooser
-	failures := storekit.NewListenerLog(m.options.Logger)
+	failures := storeparts.NewListenerLog(m.options.Logger)
 	shortest := m.options.WatchInterval
 	for delay := shortest; ; {
 		select {

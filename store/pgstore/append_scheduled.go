@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A due event must leave the scheduled table and enter the log atomically, or a crash could lose or duplicate it. One
@@ -17,7 +17,7 @@ import (
 
 // AppendScheduled implements [rheo.Scheduler].
 func (p *pgStore) AppendScheduled(ctx context.Context, name string, scheduled []rheo.ScheduledEvent) (taken int, err error) {
-	columns, err := newEventColumns(storekit.EventsOf(scheduled))
+	columns, err := newEventColumns(storeparts.EventsOf(scheduled))
 	if err != nil || len(scheduled) == 0 {
 		return 0, err
 	}
@@ -32,7 +32,7 @@ func (p *pgStore) AppendScheduled(ctx context.Context, name string, scheduled []
 	if err != nil || taken == 0 {
 		return 0, err
 	}
-	p.announce(&notice{Stream: name, Types: countTypes(storekit.EventsOf(scheduled))})
+	p.announce(&notice{Stream: name, Types: countTypes(storeparts.EventsOf(scheduled))})
 	return taken, nil
 }
 

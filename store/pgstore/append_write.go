@@ -6,8 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Append writes the log with one of four statements, because the simpler ones are much cheaper for the server:
@@ -141,10 +141,10 @@ func (w *logWrite) explainRefusal() error {
 	for _, partition := range w.partitions {
 		want, isExpected := w.request.Expected[int(partition)]
 		if isExpected && want != w.locked[partition] {
-			return storekit.UnexpectedLast(int(partition), want, w.locked[partition])
+			return storeparts.UnexpectedLast(int(partition), want, w.locked[partition])
 		}
 	}
-	return storekit.ErrNoStream
+	return storeparts.ErrNoStream
 }
 
 // setSequences numbers the events after a successful write.

@@ -28,12 +28,3 @@ func (p *pgStore) askForTime(ctx context.Context) error {
 	p.clock.AddSample(sent, micros)
 	return nil
 }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}

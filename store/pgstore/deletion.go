@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // Deleting a billion events in one transaction would take hours and block other calls, so a deletion has two phases. A
@@ -36,7 +36,7 @@ func (p *pgStore) DeleteStream(ctx context.Context, name string) error {
 	if !found {
 		// The caller may be retrying an interrupted deletion.
 		_ = p.removeDeleted(ctx, nil, math.MaxInt)
-		return storekit.ErrNoStream
+		return storeparts.ErrNoStream
 	}
 	if err := p.finishDeletion(ctx, id); err != nil {
 		return err
@@ -73,7 +73,7 @@ func (p *pgStore) deleteGroup(ctx context.Context, s *stream, name string) error
 	p.groups.Delete(groupKey{s.name, name})
 	if !found {
 		_ = p.finishDeletion(ctx, s.id) // the caller may be retrying an interrupted deletion
-		return p.explainMissing(ctx, s, storekit.ErrNoGroup)
+		return p.explainMissing(ctx, s, storeparts.ErrNoGroup)
 	}
 	p.notifyWatchers(s.name)
 	return p.finishDeletion(ctx, s.id)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A stream or group keeps its settings in a JSON document, which is replaced by compare-and-swap. After a conflict the
@@ -41,7 +40,7 @@ func (p *pgStore) editGroup(ctx context.Context, streamName, name string, edit s
 				return err
 			}
 			if !existing.found {
-				return p.explainMissing(ctx, s, storekit.ErrNoGroup)
+				return p.explainMissing(ctx, s, storeparts.ErrNoGroup)
 			}
 			done, err = p.tryEdit(ctx, s, existing, edit)
 			if err != nil {

@@ -9,9 +9,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 type groupKey struct{ stream, group string }
@@ -35,7 +35,7 @@ func (p *pgStore) ensureGroup(ctx context.Context, s *stream, name string, wante
 		err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 			batch.Queue(p.sql("trim_await_new_group"), s.id, name)
 			batch.Queue(p.sql("confirm"), s.name)
-			batch.Queue(p.sql("group_create"), s.id, s.name, name, config.Document(), p.clock.NowParameter(), after, storekit.RandomKey()).
+			batch.Queue(p.sql("group_create"), s.id, s.name, name, config.Document(), p.clock.NowParameter(), after, storeparts.RandomKey()).
 				Exec(noteInserted(&isNew))
 			p.queueFindConfig(batch, s, name, &existing)
 		})
@@ -74,9 +74,9 @@ func (p *pgStore) findGroup(ctx context.Context, streamName, name string) (*grou
 		return nil, err
 	}
 	if !found {
-		return nil, p.explainMissing(ctx, s, storekit.ErrNoGroup)
+		return nil, p.explainMissing(ctx, s, storeparts.ErrNoGroup)
 	}
-	g.identity = storekit.Identity(createdAt, g.id)
+	g.identity = storeparts.Identity(createdAt, g.id)
 	g.config.Store(new(groupConfig))
 	_ = g.useConfig(string(encoded), hash) // the first fetch will report the error
 	if cached, loaded := p.groups.LoadOrStore(key, g); loaded && cached.(*group).stream == s {
@@ -89,7 +89,7 @@ func (p *pgStore) findGroup(ctx context.Context, streamName, name string) (*grou
 // explainMissing turns ErrNoGroup into ErrNoStream if the whole stream has been deleted. It needs a connection, so
 // don't call it while holding one.
 func (p *pgStore) explainMissing(ctx context.Context, s *stream, err error) error {
-	if !errors.Is(err, storekit.ErrNoGroup) {
+	if !errors.Is(err, storeparts.ErrNoGroup) {
 		return err
 	}
 	if missing := p.readStream(ctx, s, func(*pgx.Batch) {}); missing != nil {

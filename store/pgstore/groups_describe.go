@@ -12,7 +12,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file describes groups for Groups and GroupsOf. sql/groups.sql returns one row per group and partition, and
@@ -47,7 +46,7 @@ func (p *pgStore) readGroups(
 		batch.Queue(p.sql("groups"), ids, names, now, storeparts.LastDeadLetters).Query(c.readRows)
 	})
 	for i := range c.infos {
-		storekit.SumPartitions(&c.infos[i])
+		storeparts.SumPartitions(&c.infos[i])
 	}
 	return c.infos, err
 }
@@ -124,7 +123,7 @@ func (r *groupRow) describeGroup(stream string) (rheo.GroupInfo, error) {
 	}
 	now := time.UnixMicro(r.now)
 	info := rheo.GroupInfo{
-		Stream: stream, Name: r.name, ID: storekit.Identity(r.createdAt, r.id),
+		Stream: stream, Name: r.name, ID: storeparts.Identity(r.createdAt, r.id),
 		CreatedAt: r.createdAt.UTC(), Idle: max(0, now.Sub(r.seenAt)),
 	}
 	config.Describe(&info, now)

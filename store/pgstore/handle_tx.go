@@ -13,7 +13,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // The transactor runs a handler and acknowledges its event in the same transaction, whose commit fails if another
@@ -77,7 +76,7 @@ func (t pgxTransactor) runHandler(
 	defer release()
 	defer func() { _ = tx.Rollback(ctx) }() // does nothing after the commit
 	if err := work(tx); err != nil {
-		return storekit.RefuseContinue(err)
+		return storeparts.RefuseContinue(err)
 	}
 	err = commit(tx)
 	if errors.Is(err, pgx.ErrTxClosed) {
@@ -101,7 +100,7 @@ func (p *pgStore) commitStatements(ctx context.Context, d *rheo.Delivery) (strin
 	if err != nil {
 		return "", err
 	}
-	partition, ref, err := storekit.ParseLease(&d.Lease, g.stream.partitions)
+	partition, ref, err := storeparts.ParseLease(&d.Lease, g.stream.partitions)
 	if err != nil {
 		return "", err
 	}
@@ -132,7 +131,7 @@ func (h *handlerEnd) Settle(ctx context.Context, _ store.SettleRequest) ([]error
 		h.unanswered = err
 		return []error{nil}, nil
 	case server.ConstraintName == h.names.prefix+"lease_held", isChangedSinceSnapshot(server):
-		return []error{storekit.ErrLeaseLost}, nil
+		return []error{storeparts.ErrLeaseLost}, nil
 	default:
 		return nil, h.txError(ctx, err)
 	}

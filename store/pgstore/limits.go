@@ -11,7 +11,6 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Rate and concurrency limits apply across all processes, so their usage is stored in the database. The records are
@@ -33,7 +32,7 @@ func (p *pgStore) findLimitGroup(ctx context.Context, name store.LimitGroup) (*g
 	if err != nil {
 		return nil, err
 	}
-	return g, storekit.CheckGroupID(name.GroupID, g.identity)
+	return g, storeparts.CheckGroupID(name.GroupID, g.identity)
 }
 
 // ReadLimits implements [store.LimitKeeper].
@@ -84,7 +83,7 @@ func (p *pgStore) SwapLimits(ctx context.Context, name store.LimitGroup, swaps [
 		return nil, err
 	}
 	if !exists {
-		return nil, storekit.ErrNoGroup
+		return nil, storeparts.ErrNoGroup
 	}
 	slices.Sort(written)
 	stored := make([]bool, len(swaps))

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/pgstore/internal/rotation"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Users' transactions stage their events in the pending table, and a mover puts them into the log after the commit. On
@@ -27,7 +27,7 @@ const (
 // mover moves a stream's staged events into the log in the background, while the stream has watchers in this process.
 // Calls that can't wait for it use stream.mover instead (see newCallMover). Both run pgStore.moveStaged.
 type mover struct {
-	life    *storekit.Lifetime
+	life    *storeparts.Lifetime
 	step    func(context.Context) (moved, error)
 	member  *rotation.Member
 	ticket  uint64 // differs per stream, to spread the streams over the processes

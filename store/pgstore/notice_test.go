@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore/internal/rotation"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // listener is a store without a database, with a consumer of a group that wants the type "placed".
@@ -119,7 +119,7 @@ func TestMovesDoNotGrowWithProcesses(t *testing.T) {
 
 // countMoves counts the steps of all movers for a stream that is busy for ten seconds, and then quiet.
 func countMoves(processes, stopped int) int64 {
-	var life storekit.Lifetime
+	var life storeparts.Lifetime
 	defer life.Close()
 	var moves atomic.Int64
 	var sending sync.WaitGroup

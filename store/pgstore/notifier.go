@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // PostgreSQL serializes the commits of all transactions that notify, across every database on the server. The store's
@@ -25,7 +25,7 @@ type notifier struct {
 
 	channel  atomic.Pointer[string] // the store's channel, as last reported by the database
 	probe    probe
-	failures *storekit.FailureLog
+	failures *storeparts.FailureLog
 }
 
 // notifyWatchers wakes all of the stream's watchers in every process. Use it only for rare changes.

@@ -204,7 +204,7 @@ func New(pool *pgxpool.Pool, options *Options) *Store {
 func NewSQL(db *sql.DB, options *Options) *Store {
 	p := &pgStore{}
 	if db != nil {
-		p.pool = &poolConn{connSource: sqlPool{db, &p.life, new(storekit.Throttle)}}
+		p.pool = &poolConn{connSource: sqlPool{db, &p.life, new(storeparts.Throttle)}}
 	}
 	return newStore(p, options)
 }
@@ -217,10 +217,10 @@ func newStore(p *pgStore, options *Options) *Store {
 		p.options = *options
 	}
 	p.options.Prefix = cmp.Or(p.options.Prefix, defaultPrefix)
-	p.settings = storekit.SettingsCheck{Find: p.findBadSettings, HasStreams: p.hasStreams, Logger: p.options.Logger}
+	p.settings = storeparts.SettingsCheck{Find: p.findBadSettings, HasStreams: p.hasStreams, Logger: p.options.Logger}
 	p.clock.Override = p.options.Clock
 	p.names, p.err = parsePrefix(p.options.Prefix)
-	p.notifier.failures = &storekit.FailureLog{Logger: p.options.Logger, Task: "NOTIFY", Effect: "other processes find new events only by polling"}
+	p.notifier.failures = &storeparts.FailureLog{Logger: p.options.Logger, Task: "NOTIFY", Effect: "other processes find new events only by polling"}
 	if p.options.WithoutNotify && p.options.ConnectListener != nil {
 		p.err = fmt.Errorf("%w: Options.WithoutNotify turns the listener off; remove it or Options.ConnectListener", rheo.ErrInvalid)
 	}
@@ -257,9 +257,9 @@ type pgStore struct {
 	options   Options
 	names     names
 	err       error // set if the arguments to New were invalid; every call returns it
-	clock     storekit.DatabaseClock
-	life      storekit.Lifetime
-	settings  storekit.SettingsCheck
+	clock     storeparts.DatabaseClock
+	life      storeparts.Lifetime
+	settings  storeparts.SettingsCheck
 
 	statements sync.Map         // name → SQL
 	streams    storeparts.Cache // name → *stream

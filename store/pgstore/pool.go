@@ -9,7 +9,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo/internal/storeparts"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // The user's pgx pool must stay usable after a failover, and two things get in the way. When a call to a vanished
@@ -19,15 +18,15 @@ import (
 // pgxPool is the [connSource] for a pgx pool.
 type pgxPool struct {
 	*pgxpool.Pool
-	life *storekit.Lifetime
+	life *storeparts.Lifetime
 	// acquiring is a semaphore for calls that are waiting for a connection. The pool may ping a connection before
 	// handing it out, and if the server is unresponsive, that ties up a slot that we can't free. The semaphore limits
 	// this loss to half of the pool.
 	acquiring chan struct{}
-	resets    storekit.Throttle
+	resets    storeparts.Throttle
 }
 
-func newPgxPool(pool *pgxpool.Pool, life *storekit.Lifetime) *pgxPool {
+func newPgxPool(pool *pgxpool.Pool, life *storeparts.Lifetime) *pgxPool {
 	return &pgxPool{Pool: pool, life: life, acquiring: make(chan struct{}, max(1, pool.Stat().MaxConns()/2))}
 }
 
@@ -151,7 +150,7 @@ func (c *pgxPool) closeDetached(conn *pgx.Conn) {
 	closeInBackground(c.life, conn)
 }
 
-func closeInBackground(life *storekit.Lifetime, conn *pgx.Conn) {
+func closeInBackground(life *storeparts.Lifetime, conn *pgx.Conn) {
 	life.Go(func() {
 		ctx := life.Context()
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)

@@ -11,15 +11,14 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // sqlPool is the [connSource] for a *sql.DB. The store needs batches, which database/sql lacks, so each call borrows a
 // connection and uses the pgx connection inside it.
 type sqlPool struct {
 	db     *sql.DB
-	life   *storekit.Lifetime
-	resets *storekit.Throttle
+	life   *storeparts.Lifetime
+	resets *storeparts.Throttle
 }
 
 func (s sqlPool) withConn(ctx context.Context, run func(*pgx.Conn) error) error {
@@ -61,7 +60,7 @@ func (c sqlConn) use(run func(*pgx.Conn) error) (err error) {
 func (c sqlConn) giveBack(ctx context.Context, failure error) {
 	_ = c.conn.Close() // fails only if the connection is already closed
 	if isReadOnly(failure) && c.pool.resets.Allow() {
-		storekit.DiscardIdleConns(ctx, c.pool.db)
+		storeparts.DiscardIdleConns(ctx, c.pool.db)
 	}
 }
 

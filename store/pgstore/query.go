@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A query runs one statement per partition, or a single statement if it sorts by time. query_where.go translates the
@@ -26,9 +26,9 @@ func (p *pgStore) Read(ctx context.Context, r store.ReadRequest) (events []rheo.
 	}
 	err = p.readStream(ctx, s, func(batch *pgx.Batch) {
 		events = nil
-		var size *storekit.PageSize
+		var size *storequery.PageSize
 		if store.AllowsShortPage(ctx) {
-			size = new(storekit.PageSize)
+			size = new(storequery.PageSize)
 		}
 		batch.Queue(p.sql("read"), s.id, r.Partition, r.After, r.Limit).Query(readPage(s.name, &events, size))
 	})
@@ -46,7 +46,7 @@ func (p *pgStore) Query(ctx context.Context, r store.QueryRequest) (events []rhe
 
 // Query implements [rheo.SearchLog].
 func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []rheo.Event, more bool, err error) {
-	plan := storekit.PlanSearch(r, l.stream.partitions, within)
+	plan := storequery.PlanSearch(r, l.stream.partitions, within)
 	q := query{QueryPlan: plan, db: l.db, stream: l.stream, where: translateQuery(&plan), byKey: l.stream.indexKeys && plan.Keys() != nil}
 	q.page = plan.NewPage()
 	q.ids = findIDs(plan.Where)
@@ -63,7 +63,7 @@ func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[i
 }
 
 // readPage is like readEvents, but drops the remaining rows once size is full. A nil size means no limit.
-func readPage(stream string, into *[]rheo.Event, size *storekit.PageSize) func(pgx.Rows) error {
+func readPage(stream string, into *[]rheo.Event, size *storequery.PageSize) func(pgx.Rows) error {
 	if size == nil {
 		return readEvents(stream, into)
 	}
@@ -78,13 +78,13 @@ func readPage(stream string, into *[]rheo.Event, size *storekit.PageSize) func(p
 }
 
 type query struct {
-	storekit.QueryPlan
+	storequery.QueryPlan
 	db     *pgStore
 	stream *stream
 	where  where
 	byKey  bool     // use the key index
 	ids    []string // if not nil, every result has one of these IDs
-	page   *storekit.Page
+	page   *storequery.Page
 }
 
 // span is the part of a partition that remains to be read.
@@ -116,7 +116,7 @@ func (q *query) bySequence(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		var size storekit.PageSize
+		var size storequery.PageSize
 		for _, events := range found {
 			q.addMatches(events, &size)
 			if len(events) == limit || size.IsFull() { // the partition may have more
@@ -138,7 +138,7 @@ func (s *span) continueAfter(sequence int64, descending bool) {
 }
 
 // addMatches adds the matching events to the page. size counts every event, matching or not.
-func (q *query) addMatches(found []rheo.Event, size *storekit.PageSize) {
+func (q *query) addMatches(found []rheo.Event, size *storequery.PageSize) {
 	for i := range found {
 		size.Add(&found[i])
 		if q.page.Wants(&found[i]) {
@@ -155,7 +155,7 @@ func (q *query) readSpans(ctx context.Context, spans []span, limit int) ([][]rhe
 	}
 	found := make([][]rheo.Event, len(spans))
 	err := q.db.readStream(ctx, q.stream, func(batch *pgx.Batch) {
-		size := new(storekit.PageSize)
+		size := new(storequery.PageSize)
 		if q.ids != nil {
 			q.db.queueSettings(batch, txSettings{})
 		}
@@ -226,12 +226,12 @@ func (q *query) byTime(ctx context.Context) error {
 				w.addCondition("(e.ts, e.partition, e.sequence) "+follows+" (%s::timestamptz, %s::integer, %s::bigint)",
 					last.Timestamp, last.Partition, last.Sequence)
 			}
-			q.queueStatement(batch, from, &w, order, limit).Query(readPage(q.stream.name, &found, new(storekit.PageSize)))
+			q.queueStatement(batch, from, &w, order, limit).Query(readPage(q.stream.name, &found, new(storequery.PageSize)))
 		})
 		if err != nil {
 			return err
 		}
-		var size storekit.PageSize
+		var size storequery.PageSize
 		q.addMatches(found, &size)
 		if q.page.HasMore() || len(found) < limit && !size.IsFull() {
 			return nil

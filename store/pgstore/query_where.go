@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file translates a query's conditions to SQL. For example, payload.total > 100 becomes
@@ -52,7 +52,7 @@ func (w *where) addCondition(condition string, arguments ...any) {
 func (w *where) usesPayloadIndex() bool { return strings.Contains(w.sql, "@>") }
 
 // translateQuery returns a condition that selects every matching event, and as few others as possible.
-func translateQuery(plan *storekit.QueryPlan) where {
+func translateQuery(plan *storequery.QueryPlan) where {
 	var w where
 	if !plan.Since.IsZero() && isStorable(plan.Since) {
 		w.addCondition("e.ts >= %s::timestamptz", plan.Since)

@@ -47,7 +47,7 @@ type fetchRequest struct {
 type fetchAttempt struct {
 	request store.FetchRequest
 	config  *groupConfig
-	plan    *storekit.Fetch
+	plan    *storeparts.Fetch
 
 	report    store.FetchReport
 	hasGroup  bool
@@ -61,7 +61,7 @@ type fetchAttempt struct {
 
 // fetch implements [rheo.Store.Fetch], and fills in outcome. The report is valid even after an error.
 func (g *group) fetch(ctx context.Context, r store.FetchRequest, outcome *fetchOutcome) ([]*rheo.Delivery, store.FetchReport, error) {
-	if err := errors.Join(storekit.CheckGroupID(r.GroupID, g.identity), g.stream.checkPartitions(r.Partitions)); err != nil {
+	if err := errors.Join(storeparts.CheckGroupID(r.GroupID, g.identity), g.stream.checkPartitions(r.Partitions)); err != nil {
 		return nil, store.FetchReport{}, err
 	}
 	if err := g.unreturned.Release(ctx, g.settle); err != nil {
@@ -126,7 +126,7 @@ func (g *group) leaseEvents(ctx context.Context, f *fetchAttempt) error {
 				g.noteUnreturned(f.plan, nil)
 			}
 			*f = fetchAttempt{request: f.request, config: g.config.Load(), leased: leasedEvents{maxBytes: f.request.MaxBytes}}
-			f.plan = storekit.NewFetch(f.request, storekit.Group{Partitions: g.stream.partitions}, time.Time{})
+			f.plan = storeparts.NewFetch(f.request, storeparts.Group{Partitions: g.stream.partitions}, time.Time{})
 			g.queueLease(batch, f)
 			batch.Queue("COMMIT AND CHAIN") // unlocks the cursor
 			g.queueReadLeased(batch, f)
@@ -141,7 +141,7 @@ func (g *group) leaseEvents(ctx context.Context, f *fetchAttempt) error {
 			g.leaveHidden(f)
 			return nil
 		case !f.hasGroup:
-			return storekit.ErrNoGroup
+			return storeparts.ErrNoGroup
 		case f.newConfig == nil:
 			return nil
 		}

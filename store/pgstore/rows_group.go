@@ -8,7 +8,6 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // group is what a process caches about a consumer group. It can be dropped at any time, because the server has the
@@ -26,7 +25,7 @@ type group struct {
 	ends    []atomic.Int64 // the last sequence seen per partition, to detect a log that has lost events
 	// sizes tracks the mean event size of the last fetch, so that the next one rarely leases more bytes than it may
 	// return.
-	sizes storekit.EventSizes
+	sizes storeparts.EventSizes
 
 	// unreturned has leases that never reached a caller. The next fetch releases them, or else they expire.
 	unreturned storeparts.UnreturnedLeases

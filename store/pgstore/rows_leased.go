@@ -7,9 +7,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file turns the events that a fetch has leased into deliveries. They arrive ordered by partition and sequence.
@@ -48,14 +49,14 @@ func (l *leasedEvents) add(e *rheo.Event, state *leaseState) {
 		return
 	}
 	l.events = append(l.events, leasedEvent{*e, *state})
-	l.bytes += storekit.EventBytes(e)
+	l.bytes += storequery.EventBytes(e)
 	l.withinLimit++
 }
 
 func (l *leasedEvents) hasSurplus() bool { return l.withinLimit < len(l.events) }
 
 // listDeliveries returns a delivery for each event in order, including the surplus. There must be at least one event.
-func (l *leasedEvents) listDeliveries(plan *storekit.Fetch, r *store.FetchRequest) []*rheo.Delivery {
+func (l *leasedEvents) listDeliveries(plan *storeparts.Fetch, r *store.FetchRequest) []*rheo.Delivery {
 	// plan computes each expiry as the fetch's time plus the lease duration, so work backwards from the server's
 	// expiry, which is the same for all leases.
 	expires := time.UnixMicro(l.events[0].state.expires)
@@ -114,7 +115,7 @@ func (g *group) releaseSurplus(ctx context.Context, surplus []*rheo.Delivery) {
 }
 
 // noteUnreturned arranges for the next fetch to release this fetch's leases, except those on the returned events.
-func (g *group) noteUnreturned(plan *storekit.Fetch, returned []leasedEvent) {
+func (g *group) noteUnreturned(plan *storeparts.Fetch, returned []leasedEvent) {
 	isReturned := make(map[leaseKey]bool, len(returned))
 	for i := range returned {
 		e := &returned[i].event

@@ -9,7 +9,6 @@ import (
 
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Settle, Renew and AckTx must send a request's leases to the server without duplicates and in ascending order of
@@ -46,7 +45,7 @@ func sortLeases(count, partitions int, leaseAt func(index int) *store.Lease) *le
 	all := make([]leaseItem, 0, count)
 	list := &leaseList{results: make([]error, count)}
 	for i := range count {
-		partition, ref, err := storekit.ParseLease(leaseAt(i), partitions)
+		partition, ref, err := storeparts.ParseLease(leaseAt(i), partitions)
 		list.results[i] = err
 		if err == nil {
 			all = append(all, leaseItem{leaseKey{partition, ref.Sequence, int64(ref.Claim)}, i})
@@ -94,7 +93,7 @@ const problemNoCursor = "no cursor"
 //   - given up: an operator has asked to dead-letter the leased event.
 //   - locked: an open transaction is acknowledging the event.
 var leaseProblems = map[string]error{
-	"lost": storekit.ErrLeaseLost, "early": storekit.ErrEarlierOpen, "given up": storekit.ErrGivenUp, "locked": storeparts.ErrLeaseLocked,
+	"lost": storeparts.ErrLeaseLost, "early": storeparts.ErrEarlierOpen, "given up": storeparts.ErrGivenUp, "locked": storeparts.ErrLeaseLocked,
 }
 
 // refuse sets a lease's error, unless it already has one. Unknown keys are ignored.
@@ -123,7 +122,7 @@ func (l *leaseList) readRefused(partition int) func(pgx.Rows) error {
 // ErrLeaseLost if that one succeeded.
 func (l *leaseList) settleResults() []error {
 	for index, first := range l.repeats {
-		l.results[index] = cmp.Or(l.results[first], storekit.ErrLeaseLost)
+		l.results[index] = cmp.Or(l.results[first], storeparts.ErrLeaseLost)
 	}
 	return l.results
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file lists and counts a group's open events, which it has reached but not finished. Its types must match the
@@ -40,7 +40,7 @@ func (g *group) listPending(ctx context.Context, r store.PendingRequest) ([]stor
 		return nil, err
 	}
 	if isGone {
-		return nil, storekit.ErrNoGroup
+		return nil, storeparts.ErrNoGroup
 	}
 	var page []store.PendingEvent
 	for i := range open {

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file implements Seek and repairs, such as replays and redrives. The rules are in repair_events.sql,
@@ -40,8 +40,8 @@ func (g *group) repair(ctx context.Context, r store.RepairRequest) (total int64,
 	}
 	s := g.stream
 	remaining := make(map[int][]store.Range)
-	for _, partition := range storekit.RepairPartitions(r, s.partitions) {
-		remaining[partition] = storekit.RepairRanges(r, partition)
+	for _, partition := range storeparts.RepairPartitions(r, s.partitions) {
+		remaining[partition] = storeparts.RepairRanges(r, partition)
 	}
 	if err := s.checkPartitions(slices.Collect(maps.Keys(remaining))); err != nil {
 		return 0, err
@@ -84,7 +84,7 @@ func (g *group) takeRepairStep(ctx context.Context, r *store.RepairRequest, rema
 		return 0, err
 	}
 	if hasNoCursor || slices.ContainsFunc(steps, func(s repairStep) bool { return s.changed == nil }) {
-		return 0, storekit.ErrNoGroup
+		return 0, storeparts.ErrNoGroup
 	}
 	for i, partition := range partitions {
 		changed += *steps[i].changed
@@ -136,7 +136,7 @@ func formatRanges(ranges []store.Range) string {
 // the last result is enough.
 func (g *group) seek(ctx context.Context, after []int64) error {
 	s := g.stream
-	if err := storekit.CheckPartitions(len(after), s.partitions); err != nil {
+	if err := storeparts.CheckPartitions(len(after), s.partitions); err != nil {
 		return err
 	}
 	var hasCursor bool
@@ -151,7 +151,7 @@ func (g *group) seek(ctx context.Context, after []int64) error {
 		return err
 	}
 	if !hasCursor {
-		return storekit.ErrNoGroup
+		return storeparts.ErrNoGroup
 	}
 	g.notifyWatchers(s.name)
 	return nil

@@ -6,8 +6,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file implements Settle and Renew. The rules are in settle_events.sql and renew_leases.sql in sql/functions/rows.
@@ -42,9 +42,9 @@ func (g *group) settle(ctx context.Context, settlements []store.Settlement) ([]e
 		return nil, err
 	}
 	if list.hasNoCursor {
-		return nil, storekit.ErrNoGroup
+		return nil, storeparts.ErrNoGroup
 	}
-	if storekit.MakesAvailable(settlements) {
+	if storeparts.MakesAvailable(settlements) {
 		g.notifyGroup(s.name, g.name, len(settlements))
 	}
 	return list.settleResults(), nil
@@ -115,7 +115,7 @@ func (g *group) renew(ctx context.Context, r store.RenewRequest) ([]error, error
 		return nil, err
 	}
 	if list.hasNoCursor {
-		return nil, storekit.ErrNoGroup
+		return nil, storeparts.ErrNoGroup
 	}
 	return list.renewResults(), nil
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file acknowledges events inside the user's transaction. An acknowledgement deletes the lease's row, so it
@@ -53,7 +53,7 @@ func (t *txStore) noteAcks(ctx context.Context, r store.SettleRequest) ([]error,
 		return nil, err
 	}
 	if !exists {
-		return nil, storekit.ErrNoGroup
+		return nil, storeparts.ErrNoGroup
 	}
 	return list.settleResults(), nil
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Scheduled events have their own table. Scheduling and cancelling must work both on the store's pool and in the user's
@@ -64,14 +64,14 @@ func callWithRows[T any](
 		return nil, err
 	}
 	if text == nil {
-		return nil, storekit.ErrNoStream
+		return nil, storeparts.ErrNoStream
 	}
 	err = json.Unmarshal([]byte(*text), &result)
 	return result, storeError(ctx, err, does)
 }
 
 func (c functionCalls) schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
-	if err := c.store.pool.checkEncoding(storekit.EventsOf(events)...); err != nil {
+	if err := c.store.pool.checkEncoding(storeparts.EventsOf(events)...); err != nil {
 		return err
 	}
 	rows := make([]scheduledRow, len(events))
@@ -184,7 +184,7 @@ func (p *pgStore) CountScheduled(ctx context.Context, name string) (n int64, err
 	var exists bool
 	err = p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) { batch.Queue(p.sql("scheduled_count"), name).QueryRow(scanRow(&exists, &n)) })
 	if err == nil && !exists {
-		err = storekit.ErrNoStream
+		err = storeparts.ErrNoStream
 	}
 	return n, err
 }

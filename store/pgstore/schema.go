@@ -18,7 +18,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/sqlschema"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // The migrations are the numbered files in sql/migrations, and a table records which of them have been applied.
@@ -253,7 +253,7 @@ func (p *pgStore) readSchemaState(ctx context.Context) (state schemaState, err e
 }
 
 func (p *pgStore) querySchemaState(ctx context.Context, q queryRower) (state schemaState, err error) {
-	var current storekit.SchemaVersion
+	var current storeparts.SchemaVersion
 	// Reading a table that doesn't exist would abort the transaction.
 	hasVersions, err := p.relationExists(ctx, q, "migrations")
 	if err != nil {
@@ -283,7 +283,7 @@ func (p *pgStore) querySchemaState(ctx context.Context, q queryRower) (state sch
 	case len(lost) > 0:
 		return state, sqlschema.RefuseMissing(lost)
 	case hasVersions && current.Latest == 0 && slices.Contains(tables, streams):
-		return state, storekit.LostVersionsError(p.names.quoteName("migrations"), latest)
+		return state, storeparts.LostVersionsError(p.names.quoteName("migrations"), latest)
 	}
 	state.isEmpty = current.Latest == 0
 	state.isNewer = current.Latest > latest

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/rheo-go/rheo/internal/timing"
 )
 
 // A statement that is waiting for a table lock blocks all later statements on that table. While pg_dump is reading
@@ -108,7 +110,7 @@ func (p *pgStore) withSchemaLock(ctx context.Context, run func(pgx.Tx) error) er
 		if try%triesBetweenLogs == 0 {
 			p.logger().WarnContext(ctx, "waiting for another process that is changing the schema")
 		}
-		if err := sleep(ctx, interval); err != nil {
+		if err := timing.Sleep(ctx, interval); err != nil {
 			return fmt.Errorf("%w: %w", errSchemaBusy, err)
 		}
 	}
@@ -148,7 +150,7 @@ func (p *pgStore) waitForLockHolders(ctx context.Context, tx pgx.Tx, beforeAttem
 	p.logger().WarnContext(ctx, "the schema change is waiting for a lock and will retry", "waits_for", waitsFor)
 	for end := time.Now().Add(maxLockWait); time.Now().Before(end); {
 		var left []lockHolder
-		err := sleep(ctx, time.Second)
+		err := timing.Sleep(ctx, time.Second)
 		if err == nil {
 			left, err = p.selectLastingHolders(ctx, tx, holders)
 		}

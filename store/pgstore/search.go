@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file supports searching a long log by time; see store.TimeMarks. The server computes the oldest and newest
@@ -33,7 +33,7 @@ func (l searchLog) StreamID() string { return l.stream.identity }
 func (l searchLog) MeasuresCheaply() bool { return true }
 
 func (l searchLog) HasIndexFor(_ context.Context, r store.QueryRequest) (bool, error) {
-	plan := storekit.PlanQuery(r, 0)
+	plan := storequery.PlanQuery(r, 0)
 	if l.stream.indexKeys && plan.Keys() != nil {
 		return true, nil
 	}

@@ -9,21 +9,21 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // A few PostgreSQL settings break Rheo's guarantees without causing an error. With session_replication_role = replica,
 // for example, triggers don't fire, so nothing checks a lease when the user commits. This file detects such settings,
-// and storekit.SettingsCheck decides whether to refuse them or warn.
+// and storeparts.SettingsCheck decides whether to refuse them or warn.
 
 // Advise returns a message, including the remedy, for each database setting that can break Rheo's guarantees. A new
 // store, which has no streams yet, refuses to run with these settings; an existing one logs them at startup.
 func (s *Store) Advise(ctx context.Context) ([]string, error) {
 	found, err := s.store.findBadSettings(ctx)
-	return storekit.Texts(found), err
+	return storeparts.Texts(found), err
 }
 
-func (p *pgStore) findBadSettings(ctx context.Context) (found []storekit.BadSetting, err error) {
+func (p *pgStore) findBadSettings(ctx context.Context) (found []storeparts.BadSetting, err error) {
 	if err := p.begin(ctx); err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (p *pgStore) findBadSettings(ctx context.Context) (found []storekit.BadSett
 	}
 	addUnless := func(isGood bool, name, text string) {
 		if !isGood {
-			found = append(found, storekit.BadSetting{Text: name + " is " + settings[name] + ": " + text})
+			found = append(found, storeparts.BadSetting{Text: name + " is " + settings[name] + ": " + text})
 		}
 	}
 	isUTF8 := settings["server_encoding"] == "UTF8"

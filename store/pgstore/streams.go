@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Statements refer to a stream by its row's ID, which the process caches by name. If another process deletes and
@@ -24,9 +24,9 @@ type stream struct {
 	partitions int
 	indexKeys  bool
 
-	mover        *storekit.Mover // moves events from users' transactions into the log
-	appends      *storekit.Combiner[*appendCall]
-	largeAppends []*storekit.Combiner[*appendCall] // by partition
+	mover        *storeparts.Mover // moves events from users' transactions into the log
+	appends      *storeparts.Combiner[*appendCall]
+	largeAppends []*storeparts.Combiner[*appendCall] // by partition
 	// checkDuplicatesFirst counts down the upcoming appends that should check for duplicates before writing.
 	checkDuplicatesFirst atomic.Int64
 	nextKept             atomic.Pointer[position] // where removeKept continues
@@ -49,7 +49,7 @@ func (p *pgStore) EnsureStream(ctx context.Context, name string, wanted rheo.Str
 		var existing storedConfig
 		var partitions int
 		err = p.pool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
-			batch.Queue(p.sql("stream_create"), name, config.Partitions, config.Document(), p.clock.NowParameter(), storekit.RandomKey()).
+			batch.Queue(p.sql("stream_create"), name, config.Partitions, config.Document(), p.clock.NowParameter(), storeparts.RandomKey()).
 				Exec(noteInserted(&isNew))
 			batch.Queue(p.sql("confirm"), name)
 			batch.Queue(p.sql("stream_find"), name).QueryRow(scanRow(&existing.found, &existing.id, &partitions, &existing.encoded, nil))
@@ -100,13 +100,13 @@ func (p *pgStore) findStream(ctx context.Context, name string) (*stream, error) 
 		return nil, err
 	}
 	if !found {
-		return nil, storekit.ErrNoStream
+		return nil, storeparts.ErrNoStream
 	}
 	config, err := decodeStreamConfig(encoded, s.partitions)
 	if err != nil {
 		return nil, err
 	}
-	s.identity = storekit.Identity(createdAt, s.id)
+	s.identity = storeparts.Identity(createdAt, s.id)
 	s.indexKeys = config.IndexKeys
 	s.mover = p.newCallMover(s)
 	s.appends = p.newCombiner(s)
@@ -123,7 +123,7 @@ func (p *pgStore) findSameStream(ctx context.Context, name, id string) (s *strea
 	if s, err = p.findStream(ctx, name); err != nil {
 		return nil, err
 	}
-	return s, storekit.CheckStreamID(id, s.identity)
+	return s, storeparts.CheckStreamID(id, s.identity)
 }
 
 // withStream calls use with the stream. If use finds that the stream was deleted, it must return the error from
@@ -134,7 +134,7 @@ func (p *pgStore) withStream(ctx context.Context, name string, use func(*stream)
 		if err != nil {
 			return err
 		}
-		if err := use(s); try > 1 || !errors.Is(err, storekit.ErrNoStream) {
+		if err := use(s); try > 1 || !errors.Is(err, storeparts.ErrNoStream) {
 			return err
 		}
 	}
@@ -142,7 +142,7 @@ func (p *pgStore) withStream(ctx context.Context, name string, use func(*stream)
 
 // dropOtherStream evicts the cached stream if its ID differs from id.
 func (p *pgStore) dropOtherStream(name, id string) {
-	if cached, ok := p.streams.Load(name); ok && storekit.CheckStreamID(id, cached.(*stream).identity) != nil {
+	if cached, ok := p.streams.Load(name); ok && storeparts.CheckStreamID(id, cached.(*stream).identity) != nil {
 		p.streams.CompareAndDelete(name, cached)
 	}
 }
@@ -151,7 +151,7 @@ func (p *pgStore) dropOtherStream(name, id string) {
 func (p *pgStore) dropStream(s *stream) error {
 	p.streams.CompareAndDelete(s.name, s)
 	p.forgetGroupsOf(s.name)
-	return storekit.ErrNoStream
+	return storeparts.ErrNoStream
 }
 
 func (p *pgStore) forgetGroupsOf(stream string) {
@@ -197,7 +197,7 @@ func readStreamInfos(infos *[]rheo.StreamInfo, staged *[]string) func(pgx.Rows) 
 		var hasStaged bool
 		_, err := pgx.ForEachRow(rows, []any{&id, &info.Name, &config, &info.CreatedAt, &info.First, &info.Last, &hasStaged}, func() error {
 			info.CreatedAt = info.CreatedAt.UTC()
-			info.ID = storekit.Identity(info.CreatedAt, id)
+			info.ID = storeparts.Identity(info.CreatedAt, id)
 			info.Events = 0
 			for partition, last := range info.Last {
 				info.Events += last - info.First[partition] + 1
@@ -221,7 +221,7 @@ func readStreamInfos(infos *[]rheo.StreamInfo, staged *[]string) func(pgx.Rows) 
 func (s *stream) checkPartitions(partitions []int) error {
 	for _, partition := range partitions {
 		if partition >= s.partitions {
-			return storekit.ErrNoStream
+			return storeparts.ErrNoStream
 		}
 	}
 	return nil

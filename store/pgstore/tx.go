@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // PgxTx and SQLTx wrap the user's transaction in a querier, which hides the differences between pgx and database/sql.
@@ -44,7 +44,7 @@ func PgxTx(tx pgx.Tx) rheo.Tx {
 //
 // If you have a [rheo.Transactor], prefer its Tx method, which does the same on every SQL store.
 func SQLTx(tx SQLExecutor) rheo.Tx {
-	return userTx{querier: sqlQuerier{tx}, err: storekit.CheckSQLTx(tx)}
+	return userTx{querier: sqlQuerier{tx}, err: storeparts.CheckSQLTx(tx)}
 }
 
 // SQLExecutor runs statements in your transaction. The value must also have a Commit method, so that you cannot

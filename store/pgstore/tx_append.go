@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // An append in the user's transaction must not lock a partition, because the transaction may stay open for a long time.
@@ -109,7 +110,7 @@ func (t *txStore) appendInPieces(ctx context.Context, r store.AppendRequest, eve
 func countUpTo(events []rheo.Event, bytes int) int {
 	n := 0
 	for ; n < len(events) && bytes > 0; n++ {
-		bytes -= storekit.EventBytes(&events[n])
+		bytes -= storequery.EventBytes(&events[n])
 	}
 	return n
 }
@@ -134,7 +135,7 @@ func (t *txStore) appendAll(ctx context.Context, r store.AppendRequest, events [
 	case err != nil:
 		return err
 	case !found:
-		return storekit.ErrNoStream
+		return storeparts.ErrNoStream
 	case conflict:
 		return fmt.Errorf("%w: partition %d has another event with the ID %q; give each event an ID of its own", rheo.ErrConflict, partition, id)
 	}
@@ -144,7 +145,7 @@ func (t *txStore) appendAll(ctx context.Context, r store.AppendRequest, events [
 
 // txTraffic tracks this process's transactional appends to one stream.
 type txTraffic struct {
-	pace       storekit.Pace
+	pace       storeparts.Pace
 	notifiedAt atomic.Pointer[time.Time]
 	// location is the ctid at which appendAll last found the stream's row. Looking there is cheaper than an index
 	// lookup.

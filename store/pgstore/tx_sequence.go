@@ -7,8 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Events staged by a user's transaction get their sequences only after the commit, when a mover puts them into the log.
@@ -52,10 +52,10 @@ func (p *pgStore) readStream(ctx context.Context, s *stream, queue func(*pgx.Bat
 }
 
 // newCallMover returns a mover that runs only when a call needs it. Background moves are left to mover.go.
-func (p *pgStore) newCallMover(s *stream) *storekit.Mover {
-	return storekit.NewMover(&p.life, new(storekit.Hub), func(ctx context.Context, wait bool) (storekit.Moved, error) {
+func (p *pgStore) newCallMover(s *stream) *storeparts.Mover {
+	return storeparts.NewMover(&p.life, new(storeparts.Hub), func(ctx context.Context, wait bool) (storeparts.Moved, error) {
 		if !wait && p.isMoverPolling(s.name) {
-			return storekit.Moved{IsBusy: true}, nil
+			return storeparts.Moved{IsBusy: true}, nil
 		}
 		result, err := p.moveStaged(ctx, s, wait)
 		if err == nil && !wait {
@@ -66,7 +66,7 @@ func (p *pgStore) newCallMover(s *stream) *storekit.Mover {
 }
 
 type moved struct {
-	storekit.Moved
+	storeparts.Moved
 	events int
 }
 
@@ -77,7 +77,7 @@ func (p *pgStore) moveStaged(ctx context.Context, s *stream, wait bool) (moved, 
 	var last, newest *int64
 	var dropped []store.DroppedEvent
 	err := p.pool.roundTrip(ctx, reading, func(batch *pgx.Batch) {
-		batch.Queue(p.sql("pending_move"), s.id, wait, storekit.MaxMovedEvents, storekit.MaxMovedBytes).QueryRow(func(row pgx.Row) error {
+		batch.Queue(p.sql("pending_move"), s.id, wait, storeparts.MaxMovedEvents, storeparts.MaxMovedBytes).QueryRow(func(row pgx.Row) error {
 			var encoded []byte
 			if err := row.Scan(&last, &newest, &types, &encoded); err != nil || encoded == nil {
 				dropped = nil
@@ -87,7 +87,7 @@ func (p *pgStore) moveStaged(ctx context.Context, s *stream, wait bool) (moved, 
 		})
 	})
 	if err != nil || last == nil {
-		return moved{Moved: storekit.Moved{IsBusy: true}}, err
+		return moved{Moved: storeparts.Moved{IsBusy: true}}, err
 	}
 	if report := p.reportDropped.Load(); report != nil {
 		for _, e := range dropped {
@@ -102,7 +102,7 @@ func (p *pgStore) moveStaged(ctx context.Context, s *stream, wait bool) (moved, 
 		}
 		p.announce(n)
 	}
-	return moved{Moved: storekit.Moved{Last: *last, Newest: *newest}, events: len(types)}, nil
+	return moved{Moved: storeparts.Moved{Last: *last, Newest: *newest}, events: len(types)}, nil
 }
 
 // OnDrop implements [store.DropNotifier].
@@ -114,7 +114,7 @@ func (p *pgStore) OnDrop(report func(context.Context, store.DroppedEvent)) {
 func (p *pgStore) moveStagedOf(ctx context.Context, streams []string) error {
 	for _, name := range streams {
 		err := p.withStream(ctx, name, func(s *stream) error { return p.readStream(ctx, s, func(*pgx.Batch) {}) })
-		if err != nil && !errors.Is(err, storekit.ErrNoStream) {
+		if err != nil && !errors.Is(err, storeparts.ErrNoStream) {
 			return err
 		}
 	}

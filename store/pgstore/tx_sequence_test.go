@@ -11,12 +11,12 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // commitEvents appends the events in a transaction of their own.
@@ -178,12 +178,12 @@ func TestDeliveryBeginsWithTheFirstStep(t *testing.T) {
 	t.Parallel()
 	d := newDatabase(t, pgstore.Options{WithoutNotify: true})
 	d.createStream(t, "orders", 1)
-	d.addPending(t, "orders", 10*storekit.MaxMovedEvents)
+	d.addPending(t, "orders", 10*storeparts.MaxMovedEvents)
 	if _, err := rheo.New(d.store, nil).Stream("orders").EnsureGroup(t.Context(), "g", nil); err != nil {
 		t.Fatal(err)
 	}
 	d.mustFetch(t, "orders", "g", 1)
-	if n := queryValue[int](t, d.pool, "SELECT count(*) FROM rheo_events"); n > 3*storekit.MaxMovedEvents {
+	if n := queryValue[int](t, d.pool, "SELECT count(*) FROM rheo_events"); n > 3*storeparts.MaxMovedEvents {
 		t.Errorf("%d events were moved before the first delivery", n)
 	}
 	other := begin(t, d.pool)

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/dberr"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -47,7 +48,7 @@ func (t *txStore) txError(ctx context.Context, err error) error {
 	if errors.Is(err, pgx.ErrTxClosed) || errors.Is(err, sql.ErrTxDone) {
 		return fmt.Errorf("%w: the transaction has ended: %w", rheo.ErrInvalid, err)
 	}
-	code := findSQLState(err)
+	code := dberr.FindSQLState(err)
 	switch {
 	case code == "":
 		return storeError(ctx, err, reading) // nothing takes effect until the user commits
@@ -65,25 +66,6 @@ func (t *txStore) txError(ctx context.Context, err error) error {
 // Rheo doesn't reset the role itself, because it can't know which role the pool normally uses, and because the user's
 // deferred triggers could then run with more privileges than the user intended.
 const resetRoleAdvice = "if your transaction switches roles, run RESET ROLE before you call Rheo and before your handler returns"
-
-// findSQLState returns the code of a server error from any driver, or "" if err didn't come from the server.
-func findSQLState(err error) string {
-	const codeField = 'C' // in the protocol's ErrorResponse message
-	var (
-		withState interface{ SQLState() string }  // pgx and lib/pq
-		withField interface{ Field(byte) string } // bun's pgdriver
-		withGet   interface{ Get(byte) string }   // old versions of lib/pq
-	)
-	switch {
-	case errors.As(err, &withState):
-		return withState.SQLState()
-	case errors.As(err, &withField):
-		return withField.Field(codeField)
-	case errors.As(err, &withGet):
-		return withGet.Get(codeField)
-	}
-	return ""
-}
 
 // Streams implements [rheo.Store].
 func (t *txStore) Streams(ctx context.Context, names ...string) (infos []rheo.StreamInfo, err error) {

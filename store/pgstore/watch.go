@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // To get new events to consumers without waiting for a poll, an appending process sends a notification (notice.go), and
@@ -21,7 +21,7 @@ import (
 func (p *pgStore) startListener() {
 	if p.err == nil && !p.options.WithoutNotify {
 		p.listen.Do(func() {
-			failures := storekit.NewListenerLog(p.options.Logger)
+			failures := storeparts.NewListenerLog(p.options.Logger)
 			listen := func(ctx context.Context) error { return p.receiveNotifications(ctx, failures) }
 			p.life.Go(func() { failures.Reconnect(p.life.Context(), listen) })
 		})
@@ -33,7 +33,7 @@ const callTimeout = 3 * time.Second
 
 // receiveNotifications listens on a dedicated connection until the connection is lost, or until the channel changes
 // because a restore has recreated the tables.
-func (p *pgStore) receiveNotifications(ctx context.Context, failures *storekit.FailureLog) error {
+func (p *pgStore) receiveNotifications(ctx context.Context, failures *storeparts.FailureLog) error {
 	channel, err := p.findChannel(ctx)
 	if err != nil {
 		return err

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore/internal/rotation"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A group should pay only for the events that it wants, so a notice (a notification's payload) wakes its consumers only
@@ -20,7 +20,7 @@ import (
 type groupWatch struct {
 	name      string
 	watchers  int
-	consumers storekit.Hub
+	consumers storeparts.Hub
 	member    *rotation.Member
 
 	mu    sync.Mutex

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/pgstore/internal/rotation"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file delivers notifications to the readers and consumers in this process that are watching a stream. Readers
@@ -23,7 +23,7 @@ type watches struct {
 // streamWatch exists while a stream has watchers in this process.
 type streamWatch struct {
 	watchers int
-	readers  storekit.Hub
+	readers  storeparts.Hub
 	mover    *mover
 	groups   atomic.Pointer[map[string]*groupWatch] // copy on write
 }

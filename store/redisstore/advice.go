@@ -11,7 +11,6 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A Redis server that is configured as a cache loses events silently, so this file reads the server's settings and
@@ -86,7 +85,7 @@ func adviseOnEviction(info map[string]string) string {
 
 // findBadSettings reports the servers whose INFO proves that they would lose events. A server that refuses INFO
 // isn't among them.
-func (rs *redisStore) findBadSettings(ctx context.Context) (found []storekit.BadSetting, err error) {
+func (rs *redisStore) findBadSettings(ctx context.Context) (found []storeparts.BadSetting, err error) {
 	if rs.options.AllowDataLoss {
 		return nil, nil
 	}
@@ -106,7 +105,7 @@ func (rs *redisStore) findBadSettings(ctx context.Context) (found []storekit.Bad
 	slices.Sort(texts) // a cluster's masters reply in any order
 	texts[len(texts)-1] += storeparts.DataLossHint
 	for _, text := range texts {
-		found = append(found, storekit.BadSetting{Text: text})
+		found = append(found, storeparts.BadSetting{Text: text})
 	}
 	return found, nil
 }

@@ -2,6 +2,8 @@ package redisstore
 
 import (
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -65,7 +67,7 @@ func (a *partitionAppend) readReply(r store.AppendRequest, reply any, stored []r
 	last, _ := pair[0].(int64)
 	duplicates, wasAsExpected := pair[1].([]any)
 	if !wasAsExpected {
-		return 0, storekit.UnexpectedLast(a.part.number, r.Expected[a.part.number], last)
+		return 0, storeparts.UnexpectedLast(a.part.number, r.Expected[a.part.number], last)
 	}
 	count := len(duplicates) + len(a.repeats)
 	for batchIndex, index := range a.indexes {
@@ -83,7 +85,7 @@ func (a *partitionAppend) readReply(r store.AppendRequest, reply any, stored []r
 		stored[index].Sequence = last
 	}
 	for index, first := range a.repeats {
-		stored[index] = storekit.CloneEvent(&stored[first])
+		stored[index] = storequery.CloneEvent(&stored[first])
 	}
 	return count, nil
 }

@@ -48,7 +48,7 @@ func (rs *redisStore) describeGroups(ctx context.Context, streamName string, nam
 	for _, name := range slices.Sorted(maps.Keys(records)) {
 		info, err := rs.describeRecord(ctx, s, name, records[name])
 		switch {
-		case errors.Is(err, storekit.ErrNoGroup):
+		case errors.Is(err, storeparts.ErrNoGroup):
 		case err != nil:
 			return nil, err
 		default:
@@ -143,7 +143,7 @@ func (rs *redisStore) readDescription(ctx context.Context, g *group, testTime st
 		}
 		info.Partitions = append(info.Partitions, d.partitionInfo(p, &info))
 	}
-	storekit.SumPartitions(&info)
+	storeparts.SumPartitions(&info)
 	return info, nil
 }
 

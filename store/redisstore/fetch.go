@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -47,7 +48,7 @@ func (rs *redisStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.
 
 func (rs *redisStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]*rheo.Delivery, store.FetchReport, error) {
 	g, err := rs.findGroup(ctx, r.Stream, r.Group)
-	if err == nil && storekit.CheckGroupID(r.GroupID, g.identity) != nil {
+	if err == nil && storeparts.CheckGroupID(r.GroupID, g.identity) != nil {
 		g, err = rs.reloadGroup(ctx, r.Stream, r.Group, r.GroupID)
 	}
 	if err != nil {
@@ -57,7 +58,7 @@ func (rs *redisStore) fetchEvents(ctx context.Context, r store.FetchRequest) ([]
 		r.Max = 1
 	}
 	f := fetch{redisStore: rs, group: g, request: r, token: newToken()}
-	order := storekit.NewFetch(r, storekit.Group{Partitions: len(g.keys)}, time.Time{}).Order(g.fetches.count.Add(1))
+	order := storeparts.NewFetch(r, storeparts.Group{Partitions: len(g.keys)}, time.Time{}).Order(g.fetches.count.Add(1))
 	err = f.run(ctx, order)
 	if f.hasChangedGroup() {
 		f.reportLeftOver(len(order))

@@ -8,9 +8,9 @@ import (
 	"strconv"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file creates groups and changes their configuration. The configuration is stored twice: in full in the group's
@@ -36,7 +36,7 @@ type changedFields struct{ filter, order bool }
 func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, wanted rheo.GroupConfig, after []int64) error {
 	s, err := rs.loadStream(ctx, streamName, "")
 	if err == nil {
-		err = storekit.CheckPartitions(len(after), len(s.partitions))
+		err = storeparts.CheckPartitions(len(after), len(s.partitions))
 	}
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (rs *redisStore) EnsureGroup(ctx context.Context, streamName, name string, 
 	for {
 		var isNew bool
 		record, encoded, err := rs.readGroup(ctx, s, name)
-		if errors.Is(err, storekit.ErrNoGroup) {
+		if errors.Is(err, storeparts.ErrNoGroup) {
 			record, encoded, isNew, err = rs.createGroup(ctx, s, name, wanted, after)
 			writes++
 		}

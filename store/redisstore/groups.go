@@ -14,7 +14,6 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A group's configuration is a record in the stream's hash of groups, and its progress is a separate hash in each
@@ -92,7 +91,7 @@ func (rs *redisStore) decodeGroupRecord(ctx context.Context, s *stream, encoded 
 	}
 	if len(record.Starts) != len(s.partitions) { // the cached stream is stale: it was recreated with other partitions
 		rs.streams.CompareAndDelete(s.name, s)
-		return record, storekit.ErrNoStream
+		return record, storeparts.ErrNoStream
 	}
 	record.stored = encoded
 	return record, nil
@@ -140,7 +139,7 @@ func (rs *redisStore) reloadGroup(ctx context.Context, streamName, name, id stri
 	if err != nil {
 		return nil, err
 	}
-	return g, storekit.CheckGroupID(id, g.identity)
+	return g, storeparts.CheckGroupID(id, g.identity)
 }
 
 func (rs *redisStore) loadGroup(ctx context.Context, s *stream, name string) (*group, error) {
@@ -161,7 +160,7 @@ func (rs *redisStore) readGroup(ctx context.Context, s *stream, name string) (re
 		if _, err := rs.readLast(ctx, s.parts()); err != nil {
 			return record, "", err // for example, the stream doesn't exist either
 		}
-		return record, "", storekit.ErrNoGroup
+		return record, "", storeparts.ErrNoGroup
 	}
 	record, err = rs.decodeGroupRecord(ctx, s, encoded)
 	return record, encoded, err
@@ -171,7 +170,7 @@ func (rs *redisStore) readGroup(ctx context.Context, s *stream, name string) (re
 // openGroup finishes creating the group.
 func (rs *redisStore) openGroup(ctx context.Context, s *stream, name string, record groupRecord, encoded string) (*group, error) {
 	if record.Deletion != "" {
-		return nil, storekit.ErrNoGroup
+		return nil, storeparts.ErrNoGroup
 	}
 	g := &group{stream: s, name: name, record: record, keys: make([]groupKeys, len(s.partitions))}
 	g.fetches = &fetchMemory{partitions: make([]partitionMemory, len(g.keys))}
@@ -208,7 +207,7 @@ func (rs *redisStore) completeGroup(ctx context.Context, g *group, encoded strin
 	}
 	if _, err := rs.runCalls(ctx, mayChange, calls...); err != nil {
 		err = rs.explainLoss(ctx, g.stream, g.name, err)
-		if errors.Is(err, storekit.ErrNoStream) { // the stream was deleted, and a new one must not inherit this group
+		if errors.Is(err, storeparts.ErrNoStream) { // the stream was deleted, and a new one must not inherit this group
 			_, _ = rs.replaceField(ctx, rs.groupsKey(g.stream.name), g.name, encoded, nil)
 		}
 		return err

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // A stream or group that is deleted and recreated reuses the same Redis keys. To tell the two apart, each partition's
@@ -20,7 +20,7 @@ import (
 
 // identityOf derives a stream's or group's ID from its creation time. Saved positions contain the ID, so it
 // must not change.
-func identityOf(createdAt int64) string { return storekit.Identity(time.UnixMicro(createdAt), "") }
+func identityOf(createdAt int64) string { return storeparts.Identity(time.UnixMicro(createdAt), "") }
 
 // correctID overwrites the ID in the hash that an OTHERID error names with the registered ID. The two can differ if two
 // processes created a stream concurrently, or if Redis lost only the record.

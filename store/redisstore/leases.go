@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A settlement or renewal must prove that it comes from the fetch that currently holds the event. A lease ID therefore
@@ -61,7 +61,7 @@ func parseLease(l *store.Lease, partitions int) (parsedLease, error) {
 	isPartition := errPartition == nil && partition >= 0 && partition < partitions
 	isSequence := errSequence == nil && sequence >= 1 && sequence < maxSequence
 	if !isToken || !isPartition || !isSequence { // no fetch of this group could have issued the ID
-		return parsedLease{}, storekit.ErrLeaseLost
+		return parsedLease{}, storeparts.ErrLeaseLost
 	}
 	if l.Receipt != receipt {
 		return parsedLease{}, fmt.Errorf("%w: %w", rheo.ErrStaleLease, store.ErrReceiptMismatch)
@@ -120,7 +120,7 @@ func (p *partitionLeases) eachRun(alike func(a, b int) bool, f func(run []parsed
 // readRefusals stores an error in results for each lease that settle.lua or renew.lua refused. The reply has one list
 // per reason, of 1-based indexes into p.leases. It returns false if the reply is malformed.
 func (p *partitionLeases) readRefusals(reply any, results []error) bool {
-	reasons := [...]error{storekit.ErrLeaseLost, storekit.ErrEarlierOpen, storekit.ErrGivenUp}
+	reasons := [...]error{storeparts.ErrLeaseLost, storeparts.ErrEarlierOpen, storeparts.ErrGivenUp}
 	lists, isList := reply.([]any)
 	if isList && len(lists) == 0 { // nothing was refused
 		return true

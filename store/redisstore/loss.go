@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // Keys can vanish from Redis through eviction, a restart without persistence, or a stray DEL. A script can't tell why a
@@ -105,7 +105,7 @@ func (rs *redisStore) explainLostPartition(ctx context.Context, s *stream, key s
 		return err
 	}
 	if registered.deletion != "" || registered.identity != s.identity {
-		return storekit.ErrNoStream
+		return storeparts.ErrNoStream
 	}
 	return lostKey("a partition", key, "restore it from a backup", cause)
 }
@@ -119,7 +119,7 @@ func (rs *redisStore) explainLostGroup(ctx context.Context, s *stream, group, ke
 		return err
 	}
 	if registered.Deletion != "" {
-		return storekit.ErrNoGroup
+		return storeparts.ErrNoGroup
 	}
 	// Check the stream too, because deleting a stream removes its groups' hashes before their records.
 	if _, err := rs.loadStream(ctx, s.name, s.identity); err != nil {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Read and Query return events independently of any group, using plain XRANGE commands. Redis can't filter entries, so
@@ -28,7 +28,7 @@ func (rs *redisStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Eve
 	}
 	if r.Partition >= len(s.partitions) { // the stream was deleted and recreated
 		rs.streams.CompareAndDelete(s.name, s)
-		return nil, storekit.ErrNoStream
+		return nil, storeparts.ErrNoStream
 	}
 	if storeparts.MayOmitPayloads(ctx) && r.StreamID == "" {
 		return rs.readHeaders(ctx, part{s, r.Partition}, min(r.After, maxSequence)+1, r.Limit)
@@ -112,7 +112,7 @@ func (rs *redisStore) Query(ctx context.Context, r store.QueryRequest) (events [
 
 // Query implements [rheo.SearchLog].
 func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []rheo.Event, more bool, err error) {
-	plan := storekit.PlanSearch(r, len(l.stream.partitions), within)
+	plan := storequery.PlanSearch(r, len(l.stream.partitions), within)
 	all := source{l.rs, l.stream, &plan}
 	if l.stream.config.IndexKeys && plan.Keys() != nil {
 		events, more, err = all.queryKeys(ctx, &plan)
@@ -127,7 +127,7 @@ func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[i
 type source struct {
 	*redisStore
 	stream *stream
-	plan   *storekit.QueryPlan
+	plan   *storequery.QueryPlan
 }
 
 func (s source) Last(ctx context.Context, partition int) (int64, error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storequery"
 )
 
 // Without an index, a query for one key has to read the whole stream. With StreamConfig.IndexKeys, each partition has a
@@ -26,7 +26,7 @@ import (
 // errNoIndex means that Redis has lost a partition's key index, or that the stream was deleted.
 var errNoIndex = errors.New("there is no index by key")
 
-// keySource implements [storekit.KeySource] for one query.
+// keySource implements [storequery.KeySource] for one query.
 type keySource struct {
 	source
 	latest map[int][]int64 // partition → the last sequence of each queried key that occurs there
@@ -34,17 +34,17 @@ type keySource struct {
 
 // queryKeys looks up the keys in all partitions in one round trip, and then reads only the partitions that contain
 // them.
-func (s source) queryKeys(ctx context.Context, plan *storekit.QueryPlan) (events []rheo.Event, more bool, err error) {
+func (s source) queryKeys(ctx context.Context, plan *storequery.QueryPlan) (events []rheo.Event, more bool, err error) {
 	keys := plan.Keys()
-	latest, err := s.readIndexes(ctx, plan.Partitions, &storekit.KeyLookup{Keys: keys, Last: maxSequence, Descending: true, Limit: 1})
+	latest, err := s.readIndexes(ctx, plan.Partitions, &storequery.KeyLookup{Keys: keys, Last: maxSequence, Descending: true, Limit: 1})
 	if err != nil {
 		return nil, false, err
 	}
-	return plan.Walk(ctx, storekit.OnlyKeys(keySource{s, latest}, keys))
+	return plan.Walk(ctx, storequery.OnlyKeys(keySource{s, latest}, keys))
 }
 
 // readIndexes runs a lookup on each partition's key index, and returns the sequences by partition.
-func (s source) readIndexes(ctx context.Context, partitions []int, lookup *storekit.KeyLookup) (map[int][]int64, error) {
+func (s source) readIndexes(ctx context.Context, partitions []int, lookup *storequery.KeyLookup) (map[int][]int64, error) {
 	type answer struct {
 		members []*redis.StringSliceCmd
 		exists  *redis.IntCmd
@@ -98,7 +98,7 @@ func (s keySource) Last(_ context.Context, partition int) (int64, error) {
 	return slices.Max(s.latest[partition]), nil
 }
 
-func (s keySource) LocateKeys(ctx context.Context, partition int, lookup storekit.KeyLookup) ([]int64, error) {
+func (s keySource) LocateKeys(ctx context.Context, partition int, lookup storequery.KeyLookup) ([]int64, error) {
 	sequences, err := s.readIndexes(ctx, []int{partition}, &lookup)
 	return sequences[partition], err
 }

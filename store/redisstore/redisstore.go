@@ -142,7 +142,7 @@ func New(client redis.UniversalClient, options *Options) *Store {
 	o.Logger = cmp.Or(o.Logger, slog.Default())
 	rs := &redisStore{client: client, options: o, err: cmp.Or(checkClient(client), o.check())}
 	rs.EditDocument = rs.editDocument
-	rs.settings = storekit.SettingsCheck{Find: rs.findBadSettings, HasStreams: rs.hasStreams, Logger: o.Logger}
+	rs.settings = storeparts.SettingsCheck{Find: rs.findBadSettings, HasStreams: rs.hasStreams, Logger: o.Logger}
 	return &Store{backend: rs, own: rs}
 }
 
@@ -168,14 +168,14 @@ type redisStore struct {
 	client  redis.UniversalClient
 	options Options
 	err     error // set if New's arguments were invalid; every call returns it
-	life    storekit.Lifetime
+	life    storeparts.Lifetime
 
 	streams  storeparts.Cache // name → *stream
 	groups   storeparts.Cache // groupName → *group
 	hubs     storeparts.Hints
 	listener listener
-	resets   storekit.Throttle
-	settings storekit.SettingsCheck
+	resets   storeparts.Throttle
+	settings storeparts.SettingsCheck
 	renewing atomic.Bool // renewConnections is running
 	hasSlots atomic.Bool // the server has refused a script with CROSSSLOT, so it is really a cluster
 	// missesIDs is set once FindIDs has met events that the ID index doesn't cover, as when the rheo command reads the

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Repair and Seek change a group from outside a fetch, on behalf of an operator, a circuit breaker or a limiter. A
@@ -44,8 +44,8 @@ func (rs *redisStore) Repair(ctx context.Context, r store.RepairRequest) (int64,
 // repairRanges runs the action's script on all the affected partitions together, and repeats until no range is left.
 func (rs *redisStore) repairRanges(ctx context.Context, g *group, r store.RepairRequest) (int64, error) {
 	left := make(map[int][]store.Range) // by partition
-	for _, p := range storekit.RepairPartitions(r, len(g.keys)) {
-		if ranges := storekit.RepairRanges(r, p); len(ranges) > 0 {
+	for _, p := range storeparts.RepairPartitions(r, len(g.keys)) {
+		if ranges := storeparts.RepairRanges(r, p); len(ranges) > 0 {
 			left[p] = slices.Clone(ranges)
 		}
 	}
@@ -127,7 +127,7 @@ func clipRanges(ranges []store.Range, from, to int64) []store.Range {
 func (rs *redisStore) Seek(ctx context.Context, stream, group string, after []int64) error {
 	g, err := rs.findGroup(ctx, stream, group)
 	if err == nil {
-		err = storekit.CheckPartitions(len(after), len(g.keys))
+		err = storeparts.CheckPartitions(len(after), len(g.keys))
 	}
 	if err != nil {
 		return err

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A scheduled event waits outside the log until it is due. Each partition has a hash of these events by key and name,
@@ -34,7 +34,7 @@ func (rs *redisStore) changeScheduled(
 ) ([]*call, error) {
 	s, err := rs.loadStream(ctx, r.Stream, "")
 	if err == nil {
-		err = storekit.CheckPartitions(r.Partitions, len(s.partitions))
+		err = storeparts.CheckPartitions(r.Partitions, len(s.partitions))
 	}
 	if err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func (rs *redisStore) changeScheduled(
 // Schedule implements [rheo.Scheduler].
 func (rs *redisStore) Schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
 	_, err := rs.changeScheduled(ctx, r, scheduleScript, events, func(e *rheo.ScheduledEvent) string {
-		return storekit.ScheduledPlace(e.At, e.Version) + separator + encodeEvent(&e.Event)
+		return storeparts.ScheduledPlace(e.At, e.Version) + separator + encodeEvent(&e.Event)
 	})
 	return err
 }
@@ -101,9 +101,9 @@ const eventsAreGone int64 = -1
 func (rs *redisStore) tryAppendScheduled(
 	ctx context.Context, s *stream, scheduled []rheo.ScheduledEvent,
 ) (appended int, again []rheo.ScheduledEvent, err error) {
-	events := storekit.EventsOf(scheduled)
+	events := storeparts.EventsOf(scheduled)
 	if slices.ContainsFunc(events, func(e rheo.Event) bool { return e.Partition >= len(s.partitions) }) {
-		return 0, nil, storekit.ErrNoStream // the stream was recreated with a different number of partitions
+		return 0, nil, storeparts.ErrNoStream // the stream was recreated with a different number of partitions
 	}
 	appends := splitEvents(s, events)
 	calls := make([]*call, len(appends))

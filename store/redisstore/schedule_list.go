@@ -11,8 +11,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file reads scheduled events. Each partition has a hash of these events and a sorted set that indexes them by due
@@ -26,7 +26,7 @@ var nextScheduledScript = loadScript("next_scheduled")
 // scheduledMember is a parsed member of a partition's due-time index.
 type scheduledMember struct {
 	partition int
-	sortKey   string // the due time and version, from storekit.ScheduledPlace
+	sortKey   string // the due time and version, from storeparts.ScheduledPlace
 	field     string // the event's hash field
 	size      int    // the size of the event's hash value
 }
@@ -43,7 +43,7 @@ func (rs *redisStore) Scheduled(ctx context.Context, r store.ScheduledRequest) (
 	if err != nil {
 		return nil, err
 	}
-	after, _ := storekit.PlacesOf(r)
+	after, _ := storeparts.PlacesOf(r)
 	for { // repeat if all of a page's events have disappeared
 		members, err := rs.readMembers(ctx, s, r, after)
 		if len(members) == 0 {
@@ -61,7 +61,7 @@ func (rs *redisStore) Scheduled(ctx context.Context, r store.ScheduledRequest) (
 func (rs *redisStore) readMembers(ctx context.Context, s *stream, r store.ScheduledRequest, after string) ([]scheduledMember, error) {
 	// Read slightly more than an equal share from each partition, since a full page from each would be mostly wasted.
 	share := min(r.Limit, r.Limit/len(s.partitions)*5/4+10)
-	_, before := storekit.PlacesOf(r)
+	_, before := storeparts.PlacesOf(r)
 	// A member's sort key is followed by a zero byte, so appending \x01 makes the lower bound exclusive.
 	between := &redis.ZRangeBy{Min: "[" + after + "\x01", Max: "(" + before, Count: int64(share)}
 	lists, err := runPipeline(ctx, rs, len(s.partitions), func(pipeline redis.Pipeliner, p int) *redis.StringSliceCmd {
@@ -110,7 +110,7 @@ func (rs *redisStore) readScheduled(ctx context.Context, s *stream, members []sc
 		}
 		e := rheo.ScheduledEvent{Event: rheo.Event{Stream: s.name, Partition: m.partition}}
 		_, e.Name, _ = strings.Cut(m.field, separator)
-		e.At, e.Version, err = storekit.ParsePlace(m.sortKey)
+		e.At, e.Version, err = storeparts.ParsePlace(m.sortKey)
 		if err = errors.Join(err, decodeEvent(&e.Event, text)); err != nil {
 			return nil, fmt.Errorf("%w: cannot read the event %q in the hash %s: %w", rheo.ErrRefused, e.Name, s.partitions[m.partition].scheduled(), err)
 		}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A search by time skips blocks of events whose timestamps are all outside its range. To do so, it needs each block's
@@ -48,7 +48,7 @@ func (l searchLog) StreamID() string { return l.stream.identity }
 func (l searchLog) MeasuresCheaply() bool { return false }
 
 func (l searchLog) HasIndexFor(_ context.Context, r store.QueryRequest) (bool, error) {
-	plan := storekit.PlanQuery(r, 0)
+	plan := storequery.PlanQuery(r, 0)
 	return l.stream.config.IndexKeys && plan.Keys() != nil, nil
 }
 

@@ -8,6 +8,8 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -90,7 +92,7 @@ func (f *fetch) confirmFilter(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := storekit.CheckGroupID(f.group.identity, g.identity); err != nil {
+	if err := storeparts.CheckGroupID(f.group.identity, g.identity); err != nil {
 		return err
 	}
 	f.group = g
@@ -119,7 +121,7 @@ func (f *fetch) selectEvents(ctx context.Context, partition int, next *newRange,
 	where := storekit.FilterOf(f.request, f.group.where)
 	wantedEvents := f.request.CountWantedNew() - len(f.deliveries) + ahead
 	wantedBytes := cmp.Or(f.bytesLeft(), math.MaxInt)
-	s := &selection{after: next.after, through: min(next.last, next.after+storekit.MaxSelected), fence: next.fence}
+	s := &selection{after: next.after, through: min(next.last, next.after+storeparts.MaxSelected), fence: next.fence}
 	p := part{f.group.stream, partition}
 	size := newPageSize()
 	// XRANGE has no byte limit, so we estimate how many events fit in a page from the size of recent ones.
@@ -195,7 +197,7 @@ func countEntryBytes(entries []any) (bytes int) {
 // silently.
 func matchesFilter(where []store.Predicate, p part, sequence int64, text string) bool {
 	e := rheo.Event{Stream: p.name, Partition: p.number, Sequence: sequence}
-	return decodeEvent(&e, text) != nil || storekit.Match(where, &e)
+	return decodeEvent(&e, text) != nil || storequery.Match(where, &e)
 }
 
 func (rs *redisStore) readEntries(ctx context.Context, p part, first, last int64, count int) ([]any, error) {

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Settle records the outcomes of attempts, and Renew extends leases. Both run one script for each partition that the
@@ -35,7 +35,7 @@ func (rs *redisStore) Settle(ctx context.Context, r store.SettleRequest) ([]erro
 	if err != nil {
 		return nil, err
 	}
-	if storekit.MakesAvailable(r.Settlements) {
+	if storeparts.MakesAvailable(r.Settlements) {
 		rs.hubs.Stream(r.Stream).Wake()
 	}
 	return results, nil

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A stream consists of a record with its configuration, in the hash of all streams, and a set of keys for each
@@ -144,7 +144,7 @@ func (rs *redisStore) readStream(ctx context.Context, name string) (s *stream, e
 		return nil, "", err
 	}
 	if encoded == "" {
-		return nil, "", storekit.ErrNoStream
+		return nil, "", storeparts.ErrNoStream
 	}
 	s, err = rs.decodeStream(name, encoded)
 	return s, encoded, err
@@ -170,16 +170,16 @@ func (rs *redisStore) loadStream(ctx context.Context, name, id string) (*stream,
 	}
 	s, _, err := rs.readStream(ctx, name)
 	if err == nil && s.deletion != "" {
-		err = storekit.ErrNoStream
+		err = storeparts.ErrNoStream
 	}
 	_, isCached := rs.streams.Load(name)
-	if isCached && errors.Is(err, storekit.ErrNoStream) {
+	if isCached && errors.Is(err, storeparts.ErrNoStream) {
 		rs.forgetStream(name)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return rs.cacheStream(s), storekit.CheckStreamID(id, s.identity)
+	return rs.cacheStream(s), storeparts.CheckStreamID(id, s.identity)
 }
 
 func (rs *redisStore) forgetStream(name string) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // Consumers should learn of another process's events immediately, rather than at their next poll. The store therefore
@@ -27,7 +27,7 @@ type listener struct {
 	isStarted bool          // set by the first watcher, which starts the goroutine and initializes the fields
 	restarts  chan struct{} // makes listenOnce return and run again, with new connections and streams
 
-	failures    *storekit.FailureLog
+	failures    *storeparts.FailureLog
 	isListening atomic.Bool
 	metReplica  atomic.Bool // a connection has reached a replica since the listener last found the master
 }
@@ -65,7 +65,7 @@ func (rs *redisStore) listenTo(stream string, unwatch func()) (stop func()) {
 		l.isStarted = true
 		l.restarts = make(chan struct{}, 1)
 		l.streams = make(map[string]*watchedStream)
-		l.failures = storekit.NewListenerLog(rs.options.Logger)
+		l.failures = storeparts.NewListenerLog(rs.options.Logger)
 		rs.life.Go(func() { l.failures.Reconnect(rs.life.Context(), rs.listenOnce) })
 	}
 	w := l.streams[stream]

@@ -9,7 +9,7 @@
 //	changed.Document()                                        // {"max_attempts":3,"future":5,"last_change":{...}}
 //
 // If the document has changed, write it under a lock or with a compare-and-swap, and start over after a conflict.
-// Because packages rheo and storekit define the settings and their rules, your store needs no changes when Rheo
+// Because Rheo itself defines the settings and their rules, your store needs no changes when Rheo
 // adds one.
 //
 // Always pass the call's context, which carries the change back to the client for logging, and set RecordsChanges

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/changes"
+	"github.com/rheo-go/rheo/internal/storeconfig"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -57,14 +58,14 @@ func DecodeGroup(document string) (Group, error) {
 	g.filterRecord = decoded.FilterRecord
 	g.document = document
 	g.Ordering = cmp.Or(g.Ordering, rheo.OrderingNone) // the default for a new group doesn't apply to a stored one
-	g.GroupConfig, err = storekit.MergeGroupConfig(nil, g.GroupConfig)
+	g.GroupConfig, err = storeconfig.MergeGroupConfig(nil, g.GroupConfig)
 	return g, err
 }
 
 // NewGroup returns the settings for a group that EnsureGroup is about to create. If the store then finds that the group
 // already exists, it must apply [EnsureGroup] instead.
 func NewGroup(ctx context.Context, wanted rheo.GroupConfig) (Group, error) {
-	config, err := storekit.MergeGroupConfig(nil, wanted)
+	config, err := storeconfig.MergeGroupConfig(nil, wanted)
 	if err != nil {
 		return Group{}, err
 	}
@@ -94,7 +95,7 @@ func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 		if g.hasDefaultOrdering && choosesOrdering && isApplicable(wanted.Revision, g.Revision) {
 			next = g.withOrdering(cmp.Or(wanted.Ordering, rheo.OrderingNone))
 		}
-		config, err := storekit.MergeGroupConfig(&next.GroupConfig, wanted)
+		config, err := storeconfig.MergeGroupConfig(&next.GroupConfig, wanted)
 		if err != nil {
 			return Group{}, err
 		}
@@ -116,7 +117,7 @@ func SetOrdering(ctx context.Context, ordering rheo.Ordering) GroupEdit {
 }
 
 func (g Group) withOrdering(ordering rheo.Ordering) Group {
-	g.GroupConfig = storekit.WithOrdering(g.GroupConfig, ordering)
+	g.GroupConfig = storeconfig.WithOrdering(g.GroupConfig, ordering)
 	g.hasDefaultOrdering = false
 	return g
 }

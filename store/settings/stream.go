@@ -7,7 +7,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/changes"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeconfig"
 )
 
 // Stream is a stream's settings document, together with the decoded fields that this release knows.
@@ -43,7 +43,7 @@ func DecodeStream(document string) (Stream, error) {
 // NewStream returns the settings for a stream that EnsureStream is about to create. If the store then finds that the
 // stream already exists, it must call [Stream.Ensure] instead.
 func NewStream(ctx context.Context, wanted rheo.StreamConfig) (Stream, error) {
-	config, err := storekit.MergeStreamConfig(nil, wanted)
+	config, err := storeconfig.MergeStreamConfig(nil, wanted)
 	if err != nil {
 		return Stream{}, err
 	}
@@ -60,7 +60,7 @@ func (s Stream) Ensure(ctx context.Context, wanted rheo.StreamConfig) (Stream, e
 	if wanted.Revision == 0 && caller != changes.Operator {
 		wanted = s.withoutShorterLimits(wanted)
 	}
-	config, err := storekit.MergeStreamConfig(&s.StreamConfig, wanted)
+	config, err := storeconfig.MergeStreamConfig(&s.StreamConfig, wanted)
 	if err != nil {
 		return Stream{}, err
 	}

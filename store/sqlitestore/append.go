@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -23,7 +25,7 @@ func (s *sqliteStore) Append(
 	if err != nil {
 		return nil, 0, err
 	}
-	if err := storekit.CheckPartitions(r.Partitions, st.config.Partitions); err != nil {
+	if err := storeparts.CheckPartitions(r.Partitions, st.config.Partitions); err != nil {
 		st.outdated.Store(true)
 		return nil, 0, err
 	}
@@ -151,7 +153,7 @@ func (a *appendCall) checkPartition(ctx context.Context, tx *transaction, p *par
 			return err
 		}
 		if place == 0 {
-			return storekit.UnexpectedLast(p.number, want, p.ends.last)
+			return storeparts.UnexpectedLast(p.number, want, p.ends.last)
 		}
 	}
 	return nil
@@ -273,7 +275,7 @@ func (a *appendCall) storedEvents() (stored []rheo.Event, duplicates int) {
 	stored = make([]rheo.Event, len(a.events))
 	for i := range a.events {
 		if first, repeated := a.repeats[i]; repeated {
-			stored[i] = storekit.CloneEvent(&stored[first])
+			stored[i] = storequery.CloneEvent(&stored[first])
 			duplicates++
 			continue
 		}

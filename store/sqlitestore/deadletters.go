@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A dead letter's row has the group, the event's primary key (the place column), the attempts and the reason. A
@@ -37,12 +37,12 @@ func (g *group) deadLettersIn(ctx context.Context, from *session, partition int,
 	var sequences []int64
 	var place int64
 	err := from.queryRows(ctx, "dead-letter-places", []any{&place}, func() error {
-		if _, sequence := g.stream.splitPlace(place); storekit.InRanges(ranges, sequence) {
+		if _, sequence := g.stream.splitPlace(place); storeparts.InRanges(ranges, sequence) {
 			sequences = append(sequences, sequence)
 		}
 		return nil
 	}, g.id, g.stream.placeOf(partition, ranges[0].From), g.stream.placeOf(partition, ranges[len(ranges)-1].To))
-	return storekit.RangesOf(sequences), err
+	return storeparts.RangesOf(sequences), err
 }
 
 // DeadLetters implements [rheo.Store].

@@ -7,7 +7,7 @@ import (
 	"math"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // A write transaction blocks all other writers, including the user's, so a deletion works in short steps. The first
@@ -24,7 +24,7 @@ func (s *sqliteStore) DeleteStream(ctx context.Context, name string) error {
 			return err
 		}
 		if deleted == 0 {
-			return storekit.ErrNoStream
+			return storeparts.ErrNoStream
 		}
 		groups, err := st.readGroups(ctx, tx.session, "groups")
 		for i := 0; i < len(groups) && err == nil; i++ {
@@ -55,7 +55,7 @@ func (t *transaction) deleteGroup(ctx context.Context, g *group) error {
 		return err
 	}
 	if deleted == 0 {
-		return storekit.ErrNoGroup
+		return storeparts.ErrNoGroup
 	}
 	maps.DeleteFunc(t.cache, func(key ledgerKey, _ cachedLedger) bool { return key.group == g.id })
 	_, err = t.write(ctx, "delete-ledgers", g.id)

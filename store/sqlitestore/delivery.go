@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Package delivery has the rules for fetching, renewing and settling, and this file is its SQLite storage. A group's
@@ -78,7 +79,7 @@ func (g *groupStorage) findDue(ctx context.Context, from *session, q *delivery.Q
 		return nil
 	}, s.Now.UnixMicro()+q.Due.Ahead, g.group.id)
 	if err == nil && s.Config == "" {
-		err = storekit.ErrNoGroup
+		err = storeparts.ErrNoGroup
 	}
 	for p := range q.InTurn() {
 		if r, isDue := due[p]; isDue && !s.Add(q, r) {
@@ -165,7 +166,7 @@ func (s *sqliteStore) signalAvailable(tx *transaction, st *stream) {
 
 // Select implements [delivery.Storage].
 func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, ranges []delivery.Range, limit int) ([]*ledger.Selection, error) {
-	plan := storekit.PlanQuery(store.QueryRequest{Where: where}, g.stream.config.Partitions)
+	plan := storequery.PlanQuery(store.QueryRequest{Where: where}, g.stream.config.Partitions)
 	log := &source{stream: g.stream, session: g.session, condition: newCondition(&plan), chunkSize: min(limit, maxChunk)}
 	return delivery.SelectEach(where, ranges, limit, func(r delivery.Range) iter.Seq2[*rheo.Event, error] {
 		return log.Walk(ctx, r.Partition, r.From, r.To, false)

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // An erased event keeps its row, with an empty payload, and ordinary reads skip it. Copies and exports need these rows
@@ -18,7 +18,7 @@ func (s *Store) ReadErased(ctx context.Context, r store.ReadRequest) (erased []r
 		return nil, err
 	}
 	if r.Partition >= found.config.Partitions {
-		return nil, storekit.ErrNoStream // the stream was recreated with fewer partitions
+		return nil, storeparts.ErrNoStream // the stream was recreated with fewer partitions
 	}
 	reader := newEventReader(found)
 	err = s.sqlite.session.queryRows(ctx, "list-erased", reader.dest, func() error {

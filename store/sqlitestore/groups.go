@@ -79,7 +79,7 @@ func (g *group) editConfig(ctx context.Context, tx *transaction, edit settings.G
 }
 
 func (s *sqliteStore) createGroup(ctx context.Context, tx *transaction, st *stream, name, config string, after []int64) (err error) {
-	if err := storekit.CheckPartitions(len(after), st.config.Partitions); err != nil {
+	if err := storeparts.CheckPartitions(len(after), st.config.Partitions); err != nil {
 		return err
 	}
 	cursors := make([]int64, len(after))
@@ -94,7 +94,7 @@ func (s *sqliteStore) createGroup(ctx context.Context, tx *transaction, st *stre
 	now := s.now().UnixMicro()
 	tx.changes++
 	for created := false; !created; { // retry if the random ID is taken
-		if created, err = tx.queryRow(ctx, "create-group", []any{&id}, storekit.RandomKey(), st.id, name, config, now, now); err != nil {
+		if created, err = tx.queryRow(ctx, "create-group", []any{&id}, storeparts.RandomKey(), st.id, name, config, now, now); err != nil {
 			return err
 		}
 	}
@@ -121,7 +121,7 @@ func (s *stream) readGroups(ctx context.Context, from *session, statement string
 	var name, config string
 	err := from.queryRows(ctx, statement, []any{&id, &name, &config, &createdAt, &seenAt}, func() (err error) {
 		g := &group{
-			id: id, name: name, identity: storekit.Identity(time.UnixMicro(createdAt), id), stream: s,
+			id: id, name: name, identity: storeparts.Identity(time.UnixMicro(createdAt), id), stream: s,
 			createdAt: time.UnixMicro(createdAt).UTC(), seenAt: time.UnixMicro(seenAt).UTC(),
 		}
 		g.config, err = settings.DecodeGroup(config)
@@ -142,7 +142,7 @@ func (s *sqliteStore) readGroup(ctx context.Context, stream, name string) (*grou
 	}
 	found, err := findGroup(ctx, s.session, st, name)
 	if err == nil && found == nil {
-		err = storekit.ErrNoGroup
+		err = storeparts.ErrNoGroup
 	}
 	return found, err
 }
@@ -178,9 +178,9 @@ func (s *stream) explainNoGroup(ctx context.Context, from *session) error {
 	}
 	if len(partitions) == 0 {
 		s.outdated.Store(true)
-		return storekit.ErrNoStream
+		return storeparts.ErrNoStream
 	}
-	return storekit.ErrNoGroup
+	return storeparts.ErrNoGroup
 }
 
 // PauseGroup implements [rheo.Store].
@@ -209,7 +209,7 @@ func (s *sqliteStore) editGroup(ctx context.Context, stream, name string, edit s
 			return err
 		}
 		if g == nil {
-			return storekit.ErrNoGroup
+			return storeparts.ErrNoGroup
 		}
 		s.signalAvailable(tx, st)
 		return g.editConfig(ctx, tx, edit)
@@ -282,7 +282,7 @@ func (g *group) describeGroup(ctx context.Context, from *session, now time.Time)
 	var cursor, first, last int64
 	var state []byte
 	err := from.queryRows(ctx, "ledgers", []any{&partition, &cursor, &state, &first, &last}, func() error {
-		l, err := storekit.DecodeLedger(state, cursor, partition)
+		l, err := storeparts.DecodeLedger(state, cursor, partition)
 		if err != nil {
 			return err
 		}
@@ -306,7 +306,7 @@ func (g *group) describeGroup(ctx context.Context, from *session, now time.Time)
 			p.OldestUnfinished = time.UnixMicro(timestamp).UTC()
 		}
 	}
-	storekit.SumPartitions(&info)
+	storeparts.SumPartitions(&info)
 	var lastFailedAt int64
 	_, err = from.queryRow(ctx, "count-dead-letters", []any{&info.DeadLetters, &lastFailedAt}, storeparts.LastDeadLetters, g.id)
 	if info.DeadLetters > 0 {

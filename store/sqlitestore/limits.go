@@ -8,7 +8,6 @@ import (
 	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Rate limits and throttles apply across processes, so their state lives in the database. This file reads those records
@@ -28,7 +27,7 @@ func (s *sqliteStore) findLimitGroup(ctx context.Context, name store.LimitGroup)
 	if err != nil {
 		return nil, err
 	}
-	return g, storekit.CheckGroupID(name.GroupID, g.identity)
+	return g, storeparts.CheckGroupID(name.GroupID, g.identity)
 }
 
 // ReadLimits implements [store.LimitKeeper].
@@ -83,7 +82,7 @@ func checkLimitGroup(ctx context.Context, tx *transaction, g *group) error {
 	}
 	existing, err := findGroup(ctx, tx.session, g.stream, g.name)
 	if err == nil && (existing == nil || existing.id != g.id) {
-		return storekit.ErrNoGroup
+		return storeparts.ErrNoGroup
 	}
 	return err
 }

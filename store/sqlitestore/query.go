@@ -8,8 +8,8 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A query walks through the partitions, or along the timestamp index, in chunks. SQLite evaluates some of the
@@ -22,7 +22,7 @@ func (s *sqliteStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Eve
 		return nil, err
 	}
 	if r.Partition >= st.config.Partitions {
-		return nil, storekit.ErrNoStream // the stream was recreated with fewer partitions
+		return nil, storeparts.ErrNoStream // the stream was recreated with fewer partitions
 	}
 	if store.AllowsShortPage(ctx) && r.After < maxSequence {
 		src := &source{stream: st, session: s.session, omitsPayloads: storeparts.MayOmitPayloads(ctx)}
@@ -45,7 +45,7 @@ func (s *sqliteStore) Query(ctx context.Context, r store.QueryRequest) (events [
 // Query implements [rheo.SearchLog].
 func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[int]store.Range) (events []rheo.Event, more bool, err error) {
 	st := l.stream
-	plan := storekit.PlanSearch(r, st.config.Partitions, within)
+	plan := storequery.PlanSearch(r, st.config.Partitions, within)
 	src := &source{stream: st, session: l.db.session, condition: newCondition(&plan), chunkSize: min(max(r.Limit+1, minChunk), maxChunk)}
 	src.byKey = st.config.IndexKeys && plan.Keys() != nil
 	if src.byKey {
@@ -135,7 +135,7 @@ func (s *source) readChunk(ctx context.Context, where string, args []any, limit 
 		statement = "events-without-payload"
 	}
 	reader := newEventReader(s.stream)
-	var size storekit.PageSize
+	var size storequery.PageSize
 	err = s.session.queryText(ctx, s.session.texts[statement]+" "+where+" LIMIT ?", reader.dest, func() error {
 		e, err := reader.decode()
 		events = append(events, e)
@@ -151,7 +151,7 @@ func (s *source) readChunk(ctx context.Context, where string, args []any, limit 
 	return events, len(events) == limit, err
 }
 
-func (s *source) queryByTime(ctx context.Context, plan *storekit.QueryPlan) (events []rheo.Event, more bool, err error) {
+func (s *source) queryByTime(ctx context.Context, plan *storequery.QueryPlan) (events []rheo.Event, more bool, err error) {
 	s.limitPartitions(plan)
 	r := plan.Request
 	page := plan.NewPage()
@@ -176,7 +176,7 @@ func (s *source) queryByTime(ctx context.Context, plan *storekit.QueryPlan) (eve
 	}
 }
 
-func (s *source) limitPartitions(plan *storekit.QueryPlan) {
+func (s *source) limitPartitions(plan *storequery.QueryPlan) {
 	if len(plan.Partitions) < s.stream.config.Partitions {
 		logs := make([]any, len(plan.Partitions))
 		for i, p := range plan.Partitions {

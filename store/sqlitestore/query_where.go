@@ -4,15 +4,15 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file translates a query's conditions to SQL where that is safe. For example, payload.country = "DE" becomes "the
 // payload contains DE or a backslash", which rules out most rows without a JSON function.
 
 // condition is the part of a query that SQLite evaluates. It may select too many events, since
-// [storekit.QueryPlan.Match] rechecks each, but never too few.
+// [storequery.QueryPlan.Match] rechecks each, but never too few.
 type condition struct {
 	text strings.Builder // starts with " AND " unless empty
 	args []any
@@ -27,7 +27,7 @@ func (c *condition) add(text string, args ...any) {
 // newCondition translates the time bounds, and the predicates on columns that SQLite compares the same way as Match.
 // Predicates on metadata and payload become mere substring tests, because SQLite's JSON functions turn large numbers
 // into floats.
-func newCondition(plan *storekit.QueryPlan) *condition {
+func newCondition(plan *storequery.QueryPlan) *condition {
 	c := &condition{}
 	if !plan.Since.IsZero() {
 		c.add("timestamp >= ?", plan.Since.UnixMicro())

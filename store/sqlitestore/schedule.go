@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Scheduled events have their own table. A due event is appended in the same transaction that deletes its row, so a
@@ -20,7 +20,7 @@ func (s *sqliteStore) changeSchedule(
 ) error {
 	st, err := s.readStream(ctx, r.Stream)
 	if err == nil {
-		err = storekit.CheckPartitions(r.Partitions, st.config.Partitions)
+		err = storeparts.CheckPartitions(r.Partitions, st.config.Partitions)
 	}
 	if err != nil {
 		return err
@@ -35,7 +35,7 @@ func (s *sqliteStore) changeSchedule(
 
 // Schedule implements [rheo.Scheduler].
 func (s *sqliteStore) Schedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) error {
-	rows, err := newRows(storekit.EventsOf(events))
+	rows, err := newRows(storeparts.EventsOf(events))
 	if err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (s *sqliteStore) Scheduled(ctx context.Context, r store.ScheduledRequest) (
 	var due int64
 	var partition int
 	reader := newEventReader(st, &e.Name, &due, &e.Version, &partition)
-	page := storekit.ScheduledPage{Request: r}
+	page := storeparts.ScheduledPage{Request: r}
 	err = s.session.queryRows(ctx, "scheduled", reader.dest, func() (err error) {
 		e.Event, err = reader.decode()
 		e.At = time.UnixMicro(due).UTC()

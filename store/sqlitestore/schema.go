@@ -10,7 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/sqlschema"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // All missing migrations run in one write transaction, so if several processes start together, one applies them and the
@@ -127,7 +127,7 @@ func (s *sqliteStore) applyMigrations(ctx context.Context, tx *transaction) erro
 }
 
 // readVersion returns the zero version if the schema isn't installed, and an error if only a part of it is.
-func (s *sqliteStore) readVersion(ctx context.Context, from *session) (version storekit.SchemaVersion, err error) {
+func (s *sqliteStore) readVersion(ctx context.Context, from *session) (version storeparts.SchemaVersion, err error) {
 	var tables int
 	_, err = from.queryRow(ctx, "count-tables", []any{&tables}, s.options.Prefix+"schema")
 	if err == nil && tables > 0 {
@@ -146,7 +146,7 @@ func (s *sqliteStore) readVersion(ctx context.Context, from *session) (version s
 	}
 	// The tables are created together with a version row, so an empty table means that the rows were deleted.
 	if tables > 0 && version.Latest == 0 && slices.Contains(present, s.options.Prefix+"streams") {
-		return version, storekit.LostVersionsError(addPrefix(s.options.Prefix, "{schema}"), len(migrations))
+		return version, storeparts.LostVersionsError(addPrefix(s.options.Prefix, "{schema}"), len(migrations))
 	}
 	return version, nil
 }
@@ -168,7 +168,7 @@ func (s *sqliteStore) checkSchema(ctx context.Context) error {
 	return s.checkVersion(version)
 }
 
-func (s *sqliteStore) checkVersion(version storekit.SchemaVersion) error {
+func (s *sqliteStore) checkVersion(version storeparts.SchemaVersion) error {
 	switch {
 	case version.Latest == 0:
 		return fmt.Errorf("%w: the database has no tables with the prefix %q; call EnsureSchema or run rheo migrate",

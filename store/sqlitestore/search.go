@@ -6,8 +6,8 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A search by time skips blocks of events by their marks: each block's oldest and newest timestamp (see
@@ -33,7 +33,7 @@ func (l searchLog) MeasuresCheaply() bool { return true }
 
 func (l searchLog) HasIndexFor(_ context.Context, r store.QueryRequest) (bool, error) {
 	partitions := l.stream.config.Partitions
-	plan := storekit.PlanQuery(r, partitions)
+	plan := storequery.PlanQuery(r, partitions)
 	if l.stream.config.IndexKeys && plan.Keys() != nil {
 		return true, nil
 	}
@@ -43,7 +43,7 @@ func (l searchLog) HasIndexFor(_ context.Context, r store.QueryRequest) (bool, e
 func (l searchLog) readPartitions(ctx context.Context) ([]partition, error) {
 	partitions, err := l.stream.readPartitions(ctx, l.db.session)
 	if err == nil && len(partitions) == 0 { // the stream has just been deleted
-		return nil, storekit.ErrNoStream
+		return nil, storeparts.ErrNoStream
 	}
 	return partitions, err
 }

@@ -4,11 +4,10 @@ import (
 	"context"
 
 	"github.com/rheo-go/rheo/internal/storeparts"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A few SQLite settings silently break a guarantee. With journal_mode = OFF, for example, rollbacks don't work. This
-// file finds such settings, and storekit.SettingsCheck refuses them or logs a warning.
+// file finds such settings, and storeparts.SettingsCheck refuses them or logs a warning.
 
 // Advise returns a message, including the remedy, for each database setting that can break Rheo's guarantees. A new
 // store, which has no streams yet, refuses to run with any of these settings, and other stores log the messages at
@@ -49,13 +48,13 @@ func (s *sqliteStore) readAdvice(ctx context.Context) (advice settingsAdvice, er
 	return advice, nil
 }
 
-func (s *sqliteStore) findBadSettings(ctx context.Context) (found []storekit.BadSetting, err error) {
+func (s *sqliteStore) findBadSettings(ctx context.Context) (found []storeparts.BadSetting, err error) {
 	advice, err := s.readAdvice(ctx)
 	if advice.encoding != "" {
-		found = append(found, storekit.BadSetting{Text: advice.encoding})
+		found = append(found, storeparts.BadSetting{Text: advice.encoding})
 	}
 	if advice.journal != "" && !s.options.AllowDataLoss {
-		found = append(found, storekit.BadSetting{Text: advice.journal + storeparts.DataLossHint})
+		found = append(found, storeparts.BadSetting{Text: advice.journal + storeparts.DataLossHint})
 	}
 	return found, err
 }

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/settings"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // This file creates, finds and describes streams, and defines an event's primary key, the place column. Every partition
@@ -36,7 +36,7 @@ const (
 	maxLogs      = 1 << (62 - sequenceBits)
 )
 
-func (s *stream) identity() string { return storekit.Identity(s.createdAt, s.id) }
+func (s *stream) identity() string { return storeparts.Identity(s.createdAt, s.id) }
 
 func (s *stream) logOf(partition int) int64 { return s.firstLog + int64(partition) }
 
@@ -149,7 +149,7 @@ func (s *sqliteStore) readStream(ctx context.Context, name string) (*stream, err
 	}
 	found, err := findStream(ctx, s.session, name)
 	if err == nil && found == nil {
-		err = storekit.ErrNoStream
+		err = storeparts.ErrNoStream
 	}
 	return found, err
 }
@@ -160,7 +160,7 @@ func (s *sqliteStore) readSameStream(ctx context.Context, name, id string) (*str
 	if err != nil {
 		return nil, err
 	}
-	return found, storekit.CheckStreamID(id, found.identity())
+	return found, storeparts.CheckStreamID(id, found.identity())
 }
 
 // stream returns a stream, from the cache if possible. If it has since been deleted, the caller finds out when its

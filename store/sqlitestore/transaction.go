@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // If 100 appends share a transaction, each advances the end of the same partition, and writing that row 100 times would
@@ -41,7 +41,7 @@ type partition struct {
 // loadPartition returns the transaction's copy of a partition.
 func (t *transaction) loadPartition(ctx context.Context, s *stream, number int) (*partition, error) {
 	if number >= s.config.Partitions {
-		return nil, storekit.ErrNoStream // the stream was recreated with fewer partitions
+		return nil, storeparts.ErrNoStream // the stream was recreated with fewer partitions
 	}
 	log := s.logOf(number)
 	if p := t.partitions[log]; p != nil && p.checkedFor == s {
@@ -54,7 +54,7 @@ func (t *transaction) loadPartition(ctx context.Context, s *stream, number int) 
 	}
 	if !found {
 		s.outdated.Store(true)
-		return nil, storekit.ErrNoStream
+		return nil, storeparts.ErrNoStream
 	}
 	p = cmp.Or(t.partitions[log], p)
 	t.partitions[log] = p
@@ -68,7 +68,7 @@ func (t *transaction) loadPartitions(ctx context.Context, s *stream) ([]*partiti
 		return nil, err
 	}
 	if len(read) == 0 {
-		return nil, storekit.ErrNoStream
+		return nil, storeparts.ErrNoStream
 	}
 	all := make([]*partition, len(read))
 	for p := range read {
@@ -110,7 +110,7 @@ func (t *transaction) loadLedger(ctx context.Context, g *group, partition int) (
 		return nil, g.stream.explainNoGroup(ctx, t.session)
 	}
 	if l.revision != cached.revision {
-		if l.Ledger, err = storekit.DecodeLedger(state, cursor, partition); err != nil {
+		if l.Ledger, err = storeparts.DecodeLedger(state, cursor, partition); err != nil {
 			return l, err
 		}
 	}
@@ -126,7 +126,7 @@ func (t *transaction) replaceLedger(g *group, partition int, by *openLedger) {
 
 func (t *transaction) markChanged(l *openLedger) {
 	l.changed = true
-	l.revision = storekit.RandomVersion()
+	l.revision = storeparts.RandomVersion()
 	t.changes++
 }
 

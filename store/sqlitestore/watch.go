@@ -9,8 +9,8 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/internal/timing"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // SQLite can't notify other processes, but PRAGMA data_version changes whenever another connection commits, and costs
@@ -23,9 +23,9 @@ import (
 type watcher struct {
 	db       *sql.DB
 	texts    statements
-	life     *storekit.Lifetime
+	life     *storeparts.Lifetime
 	interval time.Duration
-	failures *storekit.FailureLog
+	failures *storeparts.FailureLog
 	active   chan struct{} // signals that the backoff should end
 
 	mu          sync.Mutex
@@ -37,7 +37,7 @@ type watcher struct {
 // watchedStream is a stream with consumers. The database has a change counter per stream, which grows whenever events
 // are appended or become available again.
 type watchedStream struct {
-	hub        storekit.Hub
+	hub        storeparts.Hub
 	watchers   int
 	ownChanges int64 // this process's contribution to the counter
 	others     int64 // the counter minus ownChanges, as of the last poll

@@ -12,8 +12,8 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/internal/writelock"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // Every commit waits for the disk, and SQLite allows only one writer, so 100 goroutines that committed separately would
@@ -22,13 +22,13 @@ import (
 
 // writer is the queue of this process's changes. writer_run.go has the goroutine that runs them.
 //
-// It isn't a [storekit.Combiner], which returns [rheo.ErrAmbiguous] as soon as a caller's context is cancelled. A
+// It isn't a [storeparts.Combiner], which returns [rheo.ErrAmbiguous] as soon as a caller's context is cancelled. A
 // transaction on a local file is short, so the writer can afford to wait until the commit begins and a moment longer,
 // and can then nearly always tell whether the change took effect.
 type writer struct {
 	db     *sql.DB
 	texts  statements
-	life   *storekit.Lifetime
+	life   *storeparts.Lifetime
 	files  *databaseFiles
 	logger *slog.Logger
 
@@ -61,7 +61,7 @@ type batch struct {
 	committing chan struct{} // closed when the commit begins
 }
 
-func newWriter(db *sql.DB, texts statements, life *storekit.Lifetime, files *databaseFiles, logger *slog.Logger) *writer {
+func newWriter(db *sql.DB, texts statements, life *storeparts.Lifetime, files *databaseFiles, logger *slog.Logger) *writer {
 	return &writer{db: db, texts: texts, life: life, files: files, logger: logger, ledgers: make(ledgerCache), arrived: make(chan struct{}, 1)}
 }
 

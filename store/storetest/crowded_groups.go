@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // The crowd is a set of delayed events at the start of each partition (see crowded.go). These methods keep it waiting
@@ -158,7 +158,7 @@ func (c crowdedStore) hideCrowd(ctx context.Context, info *rheo.GroupInfo) error
 		p.Lag = max(p.Last-p.Frontier, 0)
 	}
 	sums.Partitions = info.Partitions
-	storekit.SumPartitions(&sums)
+	storeparts.SumPartitions(&sums)
 	info.Lag = sums.Lag
 	info.Unfinished = sums.Unfinished
 	info.Retrying = sums.Retrying

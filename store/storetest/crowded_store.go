@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // crowdSize stays above ledger.FewDelayed, the threshold for moving waiting events, even with one event in flight.
@@ -106,7 +106,7 @@ func (c crowdedStore) OnDrop(report func(context.Context, store.DroppedEvent)) {
 func (c crowdedStore) findStream(ctx context.Context, name string) (rheo.StreamInfo, error) {
 	infos, err := c.Store.Streams(ctx, name)
 	if err != nil || len(infos) == 0 {
-		return rheo.StreamInfo{}, cmp.Or(err, storekit.ErrNoStream)
+		return rheo.StreamInfo{}, cmp.Or(err, storeparts.ErrNoStream)
 	}
 	return infos[0], nil
 }

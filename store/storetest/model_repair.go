@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // repairSome applies a random repair action, either to random ranges or to all events.
@@ -21,7 +21,7 @@ func (m *model) repairSome(g *modelGroup) {
 			ranges[p] = []store.Range{{From: from, To: to}, {From: to + 2, To: to + 2 + m.rng.Int64N(20)}}[:1+m.rng.IntN(2)]
 		}
 	}
-	selects := func(p int, sequence int64) bool { return ranges == nil || storekit.InRanges(ranges[p], sequence) }
+	selects := func(p int, sequence int64) bool { return ranges == nil || storeparts.InRanges(ranges[p], sequence) }
 	action := []store.RepairAction{store.Redrive, store.Discard, store.RetryNow, store.GiveUp}[m.rng.IntN(4)]
 	must, may := m.expectRepair(g, action, selects)
 	got := m.repair(g.name, action, ranges)

@@ -13,7 +13,7 @@ import (
 )
 
 // This file is an independent reference implementation of queries, which evaluates one event at a time on decoded JSON.
-// It deliberately shares no code with package storekit, which the stores may use.
+// It deliberately shares no code with package storequery, which the stores may use.
 
 type queryField struct {
 	name  string

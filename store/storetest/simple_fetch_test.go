@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -40,7 +41,7 @@ func (b *simpleStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.
 			report.Skipped++
 		default:
 			returned = append(returned, d)
-			bytes += storekit.EventBytes(&d.Event)
+			bytes += storequery.EventBytes(&d.Event)
 		}
 	}
 	if len(others) > 0 {

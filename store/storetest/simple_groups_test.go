@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeconfig"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -79,13 +81,13 @@ func (b *simpleStore) EnsureGroup(ctx context.Context, stream, name string, c rh
 		if b.has("EnsureGroup ends a pause") {
 			g.pause = storekit.Pause{}
 		}
-		merged, err := storekit.MergeGroupConfig(&g.config, c)
+		merged, err := storeconfig.MergeGroupConfig(&g.config, c)
 		if err == nil {
 			g.config = merged
 		}
 		return err
 	}
-	c, err = storekit.MergeGroupConfig(nil, c)
+	c, err = storeconfig.MergeGroupConfig(nil, c)
 	if err != nil {
 		return err
 	}
@@ -148,7 +150,7 @@ func (b *simpleStore) describeGroup(s *simpleStream, name string) rheo.GroupInfo
 	for p := range s.log {
 		info.Partitions = append(info.Partitions, b.describePartition(s, g, p))
 	}
-	storekit.SumPartitions(&info)
+	storeparts.SumPartitions(&info)
 	return info
 }
 
@@ -205,7 +207,7 @@ func (b *simpleStore) findLeased(g *simpleGroup, l *store.Lease, use string) (*s
 	at := place{l.Partition, l.Sequence}
 	e := g.events[at]
 	if e == nil || !e.leased || (e.leaseID != l.ID && !b.has(use+" accepts an old lease")) || b.has("an expired lease is lost") && !b.now().Before(e.at) {
-		return nil, at, storekit.ErrLeaseLost
+		return nil, at, storeparts.ErrLeaseLost
 	}
 	if l.Receipt != receiptOf(at) && !b.has("receipts are ignored") {
 		return nil, at, fmt.Errorf("%w: %w", rheo.ErrStaleLease, store.ErrReceiptMismatch)

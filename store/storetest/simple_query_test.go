@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 func (b *simpleStore) Query(ctx context.Context, r store.QueryRequest) (events []rheo.Event, more bool, err error) {
@@ -22,7 +22,7 @@ func (b *simpleStore) Query(ctx context.Context, r store.QueryRequest) (events [
 	var found []rheo.Event
 	for p := range s.log {
 		for i := range s.log[p] {
-			if e := &s.log[p][i]; e.Payload != nil && s.hasEvent(place{p, int64(i + 1)}) && storekit.Match(where, e) {
+			if e := &s.log[p][i]; e.Payload != nil && s.hasEvent(place{p, int64(i + 1)}) && storequery.Match(where, e) {
 				found = append(found, b.copyEvent(e))
 			}
 		}

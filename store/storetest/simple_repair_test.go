@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 func (b *simpleStore) Repair(ctx context.Context, r store.RepairRequest) (int64, error) {
@@ -33,7 +33,7 @@ func (b *simpleStore) Repair(ctx context.Context, r store.RepairRequest) (int64,
 	var n int64
 	for _, g := range groups {
 		for p := range s.log {
-			ranges := storekit.RepairRanges(r, p)
+			ranges := storeparts.RepairRanges(r, p)
 			if b.has("a replay affects all partitions") {
 				ranges = []store.Range{{From: 1, To: 1 << 62}}
 			}
@@ -58,7 +58,7 @@ func (b *simpleStore) repairPartition(s *simpleStream, g *simpleGroup, p int, ac
 		if n == 100 && action == store.GiveUp && b.has("at most a hundred events are given up") {
 			break
 		}
-		if storekit.InRanges(ranges, sequence) {
+		if storeparts.InRanges(ranges, sequence) {
 			if b.repairEvent(g, at, cmp.Or(e, &simpleEvent{}), action) {
 				n++
 			}

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -52,7 +54,7 @@ func (f *simpleFetch) findNew(p, before int) (fresh []int64) {
 	passed := f.group.cursor[p]
 	for sequence := passed + 1; sequence <= last; sequence++ {
 		e := f.findEvent(f.stream, place{p, sequence})
-		if e.Payload == nil || !storekit.Match(f.Where, &e) {
+		if e.Payload == nil || !storequery.Match(f.Where, &e) {
 			continue
 		}
 		if len(f.deliveries)+before+len(fresh) < f.Max {
@@ -112,7 +114,7 @@ func (b *simpleStore) Erase(ctx context.Context, r store.EraseRequest) (erased i
 	}
 	defer b.mu.Unlock()
 	for p, ranges := range r.Ranges {
-		for sequence := range storekit.EachIn(ranges) {
+		for sequence := range storeparts.EachIn(ranges) {
 			at := place{p, sequence}
 			if e := b.findEvent(s, at); e.Payload == nil {
 				continue

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 func (b *simpleStore) Settle(ctx context.Context, r store.SettleRequest) ([]error, error) {
@@ -29,7 +29,7 @@ func (b *simpleStore) Settle(ctx context.Context, r store.SettleRequest) ([]erro
 			continue
 		}
 		if g.isEarly(settlement) && !b.has("a later event is finished before an open one") {
-			results[i] = storekit.ErrEarlierOpen
+			results[i] = storeparts.ErrEarlierOpen
 			continue
 		}
 		if b.has("only one partition is settled") && at.partition != r.Settlements[0].Lease.Partition {

@@ -14,6 +14,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeconfig"
+	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/storequery"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/storekit"
 )
@@ -118,14 +121,14 @@ func (b *simpleStore) lock(ctx context.Context, name, groupName string) (*simple
 	if s == nil {
 		b.mu.Unlock()
 		if b.has("the missing group is reported first") && groupName != "" {
-			return nil, nil, storekit.ErrNoGroup
+			return nil, nil, storeparts.ErrNoGroup
 		}
-		return nil, nil, storekit.ErrNoStream
+		return nil, nil, storeparts.ErrNoStream
 	}
 	g := s.groups[groupName]
 	if g == nil && groupName != "" {
 		b.mu.Unlock()
-		return nil, nil, storekit.ErrNoGroup
+		return nil, nil, storeparts.ErrNoGroup
 	}
 	return s, g, nil
 }
@@ -148,13 +151,13 @@ func (b *simpleStore) EnsureStream(ctx context.Context, name string, c rheo.Stre
 		if b.has("another number of partitions is ignored") {
 			return nil
 		}
-		merged, err := storekit.MergeStreamConfig(&s.config, c)
+		merged, err := storeconfig.MergeStreamConfig(&s.config, c)
 		if err == nil && !b.has("limits cannot be changed") {
 			s.config = merged
 		}
 		return err
 	}
-	c, err := storekit.MergeStreamConfig(nil, c)
+	c, err := storeconfig.MergeStreamConfig(nil, c)
 	b.streams[b.streamKey(name)] = &simpleStream{
 		name: name, createdAt: b.now(), config: c, log: make([][]rheo.Event, c.Partitions), first: slices.Repeat([]int64{1}, c.Partitions),
 		kept: make(map[place]bool), removed: make(map[place]bool), groups: make(map[string]*simpleGroup),
@@ -212,7 +215,7 @@ func (b *simpleStore) checkExpected(s *simpleStream, expected map[int]int64, eve
 			}
 		}
 		if last := int64(len(s.log[e.Partition])); ok && want != last && !exists && !b.has("expected sequences are ignored") {
-			return storekit.UnexpectedLast(e.Partition, want, last)
+			return storeparts.UnexpectedLast(e.Partition, want, last)
 		}
 	}
 	return nil
@@ -225,7 +228,7 @@ func (b *simpleStore) Append(ctx context.Context, r store.AppendRequest, events 
 	}
 	defer b.mu.Unlock()
 	if slices.ContainsFunc(events, func(e rheo.Event) bool { return e.Partition >= len(s.log) }) {
-		return nil, 0, storekit.ErrNoStream
+		return nil, 0, storeparts.ErrNoStream
 	}
 	if b.has("half of a batch is stored") && len(events) > 1 {
 		b.addEvent(s, &events[0], nil)
@@ -273,11 +276,11 @@ func (b *simpleStore) addEvent(s *simpleStream, e *rheo.Event, before []rheo.Eve
 	}
 	if existing != nil && !b.has("duplicates are stored") {
 		if b.has("a duplicate comes back as it was given") {
-			stored := storekit.CloneEvent(e)
+			stored := storequery.CloneEvent(e)
 			stored.Sequence = existing.Sequence
 			return stored, true
 		}
-		return storekit.CloneEvent(existing), true
+		return storequery.CloneEvent(existing), true
 	}
 	kept := b.keep(e)
 	kept.Sequence = int64(len(s.log[e.Partition]) + 1)
@@ -290,7 +293,7 @@ func (b *simpleStore) addEvent(s *simpleStream, e *rheo.Event, before []rheo.Eve
 
 // keep returns the event as the store keeps it.
 func (b *simpleStore) keep(e *rheo.Event) rheo.Event {
-	kept := storekit.CloneEvent(e)
+	kept := storequery.CloneEvent(e)
 	switch b.bug {
 	case "arguments are kept":
 		kept = *e
@@ -325,7 +328,7 @@ func (b *simpleStore) copyEvent(e *rheo.Event) rheo.Event {
 	if b.has("results share memory") {
 		return *e
 	}
-	return storekit.CloneEvent(e)
+	return storequery.CloneEvent(e)
 }
 
 func (b *simpleStore) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Event, error) {

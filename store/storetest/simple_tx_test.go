@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // simpleTx is a transaction of a simpleStore. It collects changes and makes them when it commits.
@@ -96,7 +96,7 @@ func (b boundStore) Settle(ctx context.Context, r store.SettleRequest) ([]error,
 		}
 		followsOwn := slices.Contains(b.tx.places, store.Place{Partition: lease.Partition, Sequence: r.Settlements[i].After})
 		if results[i] == nil && g.isEarly(&r.Settlements[i]) && !followsOwn {
-			results[i] = storekit.ErrEarlierOpen
+			results[i] = storeparts.ErrEarlierOpen
 		}
 		if results[i] == nil {
 			b.tx.places = append(b.tx.places, store.Place{Partition: lease.Partition, Sequence: lease.Sequence})

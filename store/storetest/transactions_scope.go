@@ -7,8 +7,8 @@ import (
 	"math/rand/v2"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // A store may finish the work of a transaction some time after the commit. These cases cover what happens meanwhile in
@@ -78,7 +78,7 @@ func commitOutlastsOtherStream(s *subject) {
 func largeBacklogInOrder(s *subject) {
 	s.createStream(1)
 	random := rand.NewChaCha8([32]byte{})
-	content := make([]byte, storekit.MaxMovedBytes/16)
+	content := make([]byte, storeparts.MaxMovedBytes/16)
 	var want []string
 	for i := range 10 {
 		_, _ = random.Read(content) // never fails

@@ -51,6 +51,8 @@ var layers = map[string]layer{
 	"internal/tests/crashload": harness,
 	"internal/tests/cutoff":    harness,
 	"internal/storeparts":      kit, // the stores' modules import it
+	"internal/storequery":      kit,
+	"internal/storeconfig":     kit,
 	"internal/sqlschema":       kit, // likewise
 
 	"internal/tests/simulation": harness,
@@ -58,8 +60,8 @@ var layers = map[string]layer{
 	"internal/tests/await":      marks,
 	"internal/testhook":         hooks,
 
-	"diagnosis":         analysis,
-	"dashboard/reasons": analysis,
+	"diagnosis":        analysis,
+	"internal/reasons": analysis,
 
 	"rheosuture":    integration,
 	"rheowatermill": integration,

@@ -17,7 +17,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
-	"github.com/rheo-go/rheo/store/storekit"
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // refusingDatabase is an emptyDatabase that refuses connections until upAt.
@@ -45,7 +45,7 @@ func refuseFor(outage time.Duration) *sql.DB {
 
 func inEmptyTx(db *sql.DB, work rheo.Handler) rheo.Handler {
 	return func(ctx context.Context, d *rheo.Delivery) error {
-		return storekit.RunHandlerTx(ctx, db, d, func(*sql.Tx) error { return work(ctx, d) })
+		return storeparts.RunHandlerTx(ctx, db, d, func(*sql.Tx) error { return work(ctx, d) })
 	}
 }
 

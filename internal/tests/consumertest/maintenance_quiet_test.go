@@ -10,15 +10,15 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // quietStore gives only the hints that a test sends, and counts about how many groups it is asked.
 type quietStore struct {
 	dueStore
-	hubs     storekit.Hubs
+	hubs     storeparts.Hubs
 	hasHints atomic.Bool
 	asked    atomic.Int64
 }

@@ -12,9 +12,9 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // emptyDatabase is a database/sql driver that has transactions and nothing else.
@@ -52,7 +52,7 @@ func withEachQueue(t *testing.T, test func(b *testbed, db *sql.DB, occupy func()
 					if queue == "connection" { // the application's own transaction
 						go func() { _ = rheo.NewTransactor(db, db.BeginTx, nil).Run(ctx, work) }()
 					} else {
-						go func() { _ = storekit.RunHandlerTx(ctx, db, nil, work) }()
+						go func() { _ = storeparts.RunHandlerTx(ctx, db, nil, work) }()
 					}
 					b.pass(time.Second)
 					return free
@@ -68,7 +68,7 @@ func TestQueueingForTheDatabaseCostsNoAttempt(t *testing.T) {
 		var calls, handled atomic.Int64
 		defer b.start(func(ctx context.Context, d *rheo.Delivery) error {
 			calls.Add(1)
-			return storekit.RunHandlerTx(ctx, db, d, func(*sql.Tx) error {
+			return storeparts.RunHandlerTx(ctx, db, d, func(*sql.Tx) error {
 				b.pass(time.Millisecond)
 				handled.Add(1)
 				return nil
@@ -102,7 +102,7 @@ func TestHandlerTimeoutAppliesAfterQueueing(t *testing.T) {
 		worked := make(chan time.Duration, 100)
 		free := occupy()
 		defer b.start(func(ctx context.Context, d *rheo.Delivery) error {
-			return storekit.RunHandlerTx(ctx, db, d, func(*sql.Tx) error {
+			return storeparts.RunHandlerTx(ctx, db, d, func(*sql.Tx) error {
 				began := time.Now()
 				<-ctx.Done()
 				worked <- time.Since(began)
@@ -125,7 +125,7 @@ func TestQueueingBehindAHangingTransactionEnds(t *testing.T) {
 		defer occupy()()
 		failed := make(chan error, 100)
 		defer b.start(func(ctx context.Context, d *rheo.Delivery) error {
-			err := storekit.RunHandlerTx(ctx, db, d, func(*sql.Tx) error { return nil })
+			err := storeparts.RunHandlerTx(ctx, db, d, func(*sql.Tx) error { return nil })
 			failed <- err
 			return err
 		}, &rheo.ConsumerOptions{HandlerTimeout: 2 * time.Second}).stop()

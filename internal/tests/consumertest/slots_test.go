@@ -9,15 +9,15 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // narrowStore has one connection, on which a call of a consumer takes 40 ms. It gives hints, but only those that a test sends.
 type narrowStore struct {
 	rheo.Store
-	hubs       storekit.Hubs
+	hubs       storeparts.Hubs
 	connection chan struct{}
 	fetches    atomic.Int64
 	timeouts   atomic.Int64

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/observe"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 var (
@@ -574,7 +574,7 @@ func TestTypePolicyTimeoutExcusesQueueing(t *testing.T) {
 		free := occupy()
 		policy := rheo.Policy{MaxAttempts: 1, Timeout: 2 * time.Second, OnLastFailure: failures.note}
 		defer b.start(withPolicy(policy, func(ctx context.Context, d *rheo.Delivery) error {
-			return storekit.RunHandlerTx(ctx, db, d, func(*sql.Tx) error {
+			return storeparts.RunHandlerTx(ctx, db, d, func(*sql.Tx) error {
 				if d.ID == "hangs" {
 					return workUntilCancelled(ctx, d)
 				}

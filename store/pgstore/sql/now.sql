@@ -1,4 +1,4 @@
--- Returns the database's time, as a sample for storekit.DatabaseClock. It must use the same clock and unit as the
+-- Returns the database's time, as a sample for storeparts.DatabaseClock. It must use the same clock and unit as the
 -- function store_time, because processes compare the result with stored times.
 -- Callers: askForTime in clock.go.
 

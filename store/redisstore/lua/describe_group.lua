@@ -36,7 +36,7 @@ end
 -- more than MOST_WAITING lanes are due, or any is overdue, the consumers aren't keeping up, so all the events count as
 -- due. A negative score means due, but isn't a time.
 local function count_parked_due(count)
-  local OVERDUE = 10000 -- ms; must match splitWaiting in storekit/group.go
+  local OVERDUE = 10000 -- ms; must match splitWaiting in storekit/partition.go
   local due_lanes = call('ZCOUNT', turns, '-inf', now)
   local is_backed_up = due_lanes > MOST_WAITING or call('ZCOUNT', turns, 0, now - OVERDUE) > 0
   return is_backed_up and count or min(due_lanes, count)

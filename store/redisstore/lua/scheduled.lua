@@ -6,8 +6,8 @@
 --
 -- The sort key is the due time in µs, padded to TIME_DIGITS digits, followed by the version, so by_time sorts by due
 -- time. The formats are stored, and must match schedule.go and schedule_list.go. The sort key comes from
--- storekit.ScheduledPlace, which the MongoDB store also uses.
-local TIME_DIGITS = 18 -- must match placeDigits in storekit/schedule.go
+-- storeparts.ScheduledPlace, which the MongoDB store also uses.
+local TIME_DIGITS = 18 -- must match placeDigits in storeparts/schedule.go
 
 local function sort_key_of(value)
   return string.sub(value, 1, string.find(value, '\0', 1, true) - 1)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/records"
-	"github.com/rheo-go/rheo/dashboard/times"
+	"github.com/rheo-go/rheo/internal/times"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/dashboard/reasons"
+	"github.com/rheo-go/rheo/internal/reasons"
 )
 
 // In a group that is ordered by key, one failing event can hold up thousands. The store only reports that they are

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/dashboard/times"
+	"github.com/rheo-go/rheo/internal/times"
 )
 
 // Flags such as --key customer.id say where to find an event's fields in a line of input. This file follows those paths

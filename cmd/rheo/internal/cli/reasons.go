@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rheo-go/rheo/dashboard/reasons"
+	"github.com/rheo-go/rheo/internal/reasons"
 )
 
 // Thousands of failures usually have only two or three causes. This file counts failures by reason, merging errors that

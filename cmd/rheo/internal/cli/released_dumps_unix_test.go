@@ -27,6 +27,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storeparts"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/store/filestore"
 	"github.com/rheo-go/rheo/store/kvstore"
@@ -270,7 +271,9 @@ func dumpedKV(t *testing.T) dumpedStore {
 	keys := keyDump{}
 	openAt := func(clock storekit.Clock) rheo.Store { return kvstore.New(keyDatabase{keys, clock}, nil) }
 	return dumpedStore{
-		open:    func() (rheo.Store, func() error) { return openAt(storekit.SystemClock()), func() error { return nil } },
+		open: func() (rheo.Store, func() error) {
+			return openAt(storeparts.SystemClock()), func() error { return nil }
+		},
 		openAt:  openAt,
 		dump:    func(dir string) { keys.save(t, dir) },
 		restore: func(dir string) { keys.load(t, dir) },

@@ -10,7 +10,7 @@ import (
 	driver "github.com/redis/go-redis/v9"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/dashboard/times"
+	"github.com/rheo-go/rheo/internal/times"
 	"github.com/rheo-go/rheo/store/redisstore"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rheo-go/rheo/dashboard/times"
+	"github.com/rheo-go/rheo/internal/times"
 )
 
 const day = 24 * time.Hour
