@@ -131,6 +131,8 @@ func TestWhatIsReadAndSaid(t *testing.T) {
 		{encodeUTF16("\ufeff\"Zoë\"", binary.BigEndian), Options{Encoding: "latin1"}, `"Zoë"`, ""},
 		{"\"\ufffd\"", Options{}, "\"\ufffd\"", ""},
 		{"\ufeff\"\ufffd\"", Options{Encoding: "utf-8"}, "\"\ufffd\"", ""},
+		{encodeUTF16("\ufeff\"\ufffd\"", binary.LittleEndian), Options{}, "\"\ufffd\"", ""},
+		{encodeUTF16("\ufeff\"\ufffd\"", binary.BigEndian), Options{}, "\"\ufffd\"", ""},
 		{"{}\u00a0\n\f\n" + strings.Repeat("\n", 2000) + "\u00a0{}", Options{}, "{} {}", ""},
 		{strings.Repeat("1", 1000) + "\n2", Options{Format: Lines}, strings.Repeat("1", 1000) + " 2", ""},
 		{"1,2\n3,4\n", Options{Table: TableOptions{HeaderLine: 1}}, `{"1":"3","2":"4"}`, "--number"},

@@ -96,7 +96,7 @@ func invalidTextError(what string) error {
 }
 
 var (
-	errUndecodable = errors.New("the text is not valid in its encoding, or has the replacement character U+FFFD; check --encoding, or save the file as UTF-8")
+	errUndecodable = errors.New("the text is not valid in its encoding; check --encoding, or save the file as UTF-8")
 	errNUL         = errors.New("the text has a NUL character; if it is UTF-16 without a byte order mark, add --encoding utf-16le or --encoding utf-16be")
 )
 
@@ -105,8 +105,7 @@ type strictDecoder struct{ transform.Transformer }
 
 func (d strictDecoder) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
 	nDst, nSrc, err = d.Transformer.Transform(dst, src, atEOF)
-	isUnchanged := bytes.HasSuffix(src[:nSrc], dst[:nDst]) // UTF-8 may have a U+FFFD of its own
-	if at := bytes.Index(dst[:nDst], []byte("\ufffd")); at >= 0 && !isUnchanged {
+	if at := bytes.Index(dst[:nDst], []byte("\ufffd")); at >= 0 && !isLossless(src[:nSrc], dst[:nDst]) {
 		nDst = at
 		err = errUndecodable
 	}
@@ -115,6 +114,19 @@ func (d strictDecoder) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, e
 		err = errNUL
 	}
 	return nDst, nSrc, err
+}
+
+// isLossless reports whether text encodes back to source, which then has a U+FFFD of its own.
+func isLossless(source, text []byte) bool {
+	littleEndian := unicode.UTF16(unicode.LittleEndian, unicode.IgnoreBOM)
+	bigEndian := unicode.UTF16(unicode.BigEndian, unicode.IgnoreBOM)
+	for _, candidate := range []transform.Transformer{transform.Nop, littleEndian.NewEncoder(), bigEndian.NewEncoder()} {
+		encoded, _, err := transform.Bytes(candidate, text)
+		if err == nil && bytes.HasSuffix(source, encoded) { // source may start with a byte order mark
+			return true
+		}
+	}
+	return false
 }
 
 // text reads a file byte by byte, counting lines and normalizing line endings to \n.
