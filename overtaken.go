@@ -117,6 +117,9 @@ func (c *orderCheck) scanLog(ctx context.Context) (read int, err error) {
 		if len(c.watched) == 0 {
 			c.advanceTo(c.ahead[0].sequence)
 		}
+		for len(c.ahead) > 0 && c.ahead[0].sequence == c.scanned+1 { // a dead letter overtakes nothing
+			c.advanceTo(c.ahead[0].sequence)
+		}
 		if c.scanned >= cursor {
 			break
 		}
