@@ -45,6 +45,7 @@ type dumpedStore struct {
 	open          func() (s rheo.Store, closeStore func() error) // also migrates
 	openAt        func(clock storekit.Clock) rheo.Store          // does not migrate; the end of the test closes the store
 	dump, restore func(dir string)
+	runPrinted    func(s *shellOf)                         // applies the output of rheo migrate --print; nil if the store has no schema
 	begin         func() (tx rheo.Tx, commit func() error) // nil if a transaction leaves nothing to collect
 }
 
@@ -93,6 +94,9 @@ func dumpedSQLite(t *testing.T) dumpedStore {
 		db := closeAfterTest(t, value(sql.Open("sqlite", file))(t))
 		return closeAfterTest(t, sqlitestore.New(db, &sqlitestore.Options{Clock: clock}))
 	}
+	d.runPrinted = func(s *shellOf) {
+		runPrintedSQL(s, closeAfterTest(t, value(sql.Open("sqlite", file))(t)), "rheo_schema")
+	}
 	return d
 }
 
@@ -136,6 +140,10 @@ func dumpedPostgres(t *testing.T) dumpedStore {
 			t.Fatal(err, out)
 		}
 	}
+	d.runPrinted = func(s *shellOf) {
+		version := askPostgres(t, d.url, "SELECT max(version)::text FROM rheo_migrations")[0]
+		s.psql(s.ok("migrate", "--print", "--after", version))
+	}
 	d.begin = func() (rheo.Tx, func() error) {
 		conn := value(pgx.Connect(ctx, d.url))(t)
 		t.Cleanup(func() { _ = conn.Close(context.WithoutCancel(ctx)) })
@@ -160,6 +168,9 @@ func dumpedMySQL(t *testing.T) dumpedStore {
 	}
 	d.restore = func(dir string) {
 		value(server.RunSQL(ctx, "USE "+name+";\n"+string(value(os.ReadFile(filepath.Join(dir, "dump.sql")))(t))))(t)
+	}
+	d.runPrinted = func(s *shellOf) {
+		runPrintedSQL(s, closeAfterTest(t, value(sql.Open("mysql", server.DSN(name)+"?multiStatements=true"))(t)), "rheo_migrations")
 	}
 	d.begin = func() (rheo.Tx, func() error) {
 		db := value(sql.Open("mysql", server.DSN(name)))(t)
@@ -237,6 +248,7 @@ func dumpedMongo(t *testing.T) dumpedStore {
 	d.openAt = func(clock storekit.Clock) rheo.Store {
 		return closeAfterTest(t, mongostore.New(db, &mongostore.Options{Clock: clock}))
 	}
+	d.runPrinted = func(s *shellOf) { runPrintedMongosh(s, db) }
 	d.dump = func(dir string) {
 		var text []byte
 		add := func(line mongoLine) {

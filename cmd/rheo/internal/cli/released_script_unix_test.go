@@ -3,27 +3,69 @@
 package cli
 
 import (
+	"context"
+	"database/sql"
 	"path/filepath"
+	"regexp"
 	"testing"
+
+	"go.mongodb.org/mongo-driver/v2/bson"
+	"go.mongodb.org/mongo-driver/v2/mongo"
+	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
-// TestReleasedData migrates with EnsureSchema, as rheo migrate does. Here only psql touches the schema.
-func TestReleasedPostgresDataAfterThePrintedScript(t *testing.T) {
+// TestReleasedData migrates with EnsureSchema, as rheo migrate does. Here only the printed script touches the schema.
+func TestReleasedDataAfterThePrintedScript(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	for _, dir := range value(filepath.Glob("testdata/released/*/postgres"))(t) {
-		t.Run(filepath.Base(filepath.Dir(dir)), func(t *testing.T) {
-			t.Parallel()
-			d := dumpedPostgres(t)
-			d.restore(dir)
-			s := &shellOf{t: t, store: d.url}
-			version := askPostgres(t, d.url, "SELECT max(version)::text FROM rheo_migrations")[0]
-			s.psql(s.ok("migrate", "--print", "--after", version))
-			d.open = func() (rheo.Store, func() error) { return nil, func() error { return nil } }
-			checkReleasedData(t, d, dir)
-		})
+	for _, name := range []string{"postgres", "mysql", "sqlite", "mongo"} {
+		for _, dir := range value(filepath.Glob("testdata/released/*/" + name))(t) {
+			t.Run(filepath.Base(filepath.Dir(dir))+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				d := dumpedStores[name](t)
+				d.restore(dir)
+				d.runPrinted(&shellOf{t: t, store: d.url})
+				must(t, d.openAt(nil).(pinger).Ping(t.Context()))
+				d.open = func() (rheo.Store, func() error) { return nil, func() error { return nil } }
+				checkReleasedData(t, d, dir)
+			})
+		}
+	}
+}
+
+// pinger checks the schema's version.
+type pinger interface {
+	Ping(ctx context.Context) error
+}
+
+// runPrintedSQL upgrades a database from the version that it has.
+func runPrintedSQL(s *shellOf, db *sql.DB, versionTable string) {
+	t := s.t
+	t.Helper()
+	var version string
+	must(t, db.QueryRowContext(t.Context(), "SELECT max(version) FROM "+versionTable).Scan(&version))
+	value(db.ExecContext(t.Context(), s.ok("migrate", "--print", "--after", version)))(t)
+}
+
+// runPrintedMongosh runs the two kinds of statements that the script has, because mongosh is not installed.
+func runPrintedMongosh(s *shellOf, db *mongo.Database) {
+	t := s.t
+	t.Helper()
+	decode := func(text string) (document bson.D) {
+		must(t, bson.UnmarshalExtJSON([]byte(text), false, &document))
+		return document
+	}
+	script := s.ok("migrate", "--print")
+	indexes := regexp.MustCompile(`db.getCollection\("(\w+)"\).createIndex\((\{.*\}), \{name: "(\w+)", unique: (\w+)\}\);`)
+	for _, match := range indexes.FindAllStringSubmatch(script, -1) {
+		index := mongo.IndexModel{Keys: decode(match[2]), Options: options.Index().SetName(match[3]).SetUnique(match[4] == "true")}
+		value(db.Collection(match[1]).Indexes().CreateOne(t.Context(), index))(t)
+	}
+	updates := regexp.MustCompile(`db.getCollection\("(\w+)"\).updateOne\((\{.*?\}), (\{.*\}), \{upsert: true\}\);`)
+	for _, match := range updates.FindAllStringSubmatch(script, -1) {
+		value(db.Collection(match[1]).UpdateOne(t.Context(), decode(match[2]), decode(match[3]), options.UpdateOne().SetUpsert(true)))(t)
 	}
 }
