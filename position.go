@@ -45,6 +45,10 @@ func (p Position) parseTime() (t time.Time, isTime bool) {
 	return t, err == nil
 }
 
+func (p Position) hasOnlySequences() bool {
+	return p != Beginning && strings.Trim(string(p), "0123456789.") == ""
+}
+
 func positionAfter(sequences []int64, streamID string) Position {
 	text := make([]byte, 0, 8*len(sequences)+1+len(streamID))
 	for i, sequence := range sequences {
