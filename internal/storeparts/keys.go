@@ -39,6 +39,10 @@ func HashKey(key string) uint64 {
 	return max(hash&math.MaxInt64, 1)
 }
 
+// maxRedrivenKeys limits how many keys of redriven events one fetch reads per partition, so that it ends within its timeout.
+// Beside a larger redrive, a process's first fetches, three at most, therefore get only redriven events.
+const maxRedrivenKeys = 25_000
+
 // Missing returns the events whose keys a claim on the ledger needs but that are not cached. Read those keys and
 // pass them to [KeyMemory.Learn]. Missing also evicts finished events from the cache.
 func (f *Fetch) Missing(m *KeyMemory, l *ledger.Ledger, log PartitionLog) []store.Range {
@@ -46,36 +50,42 @@ func (f *Fetch) Missing(m *KeyMemory, l *ledger.Ledger, log PartitionLog) []stor
 	m.forgetNew(l.Cursor())
 	var missing []store.Range
 	open := 0
-	visit := func(from, to int64) {
+	// visit lists up to most unknown keys, and returns how many more it could have listed.
+	visit := func(from, to, most int64) int64 {
 		for sequence := from; sequence <= to; sequence++ {
 			open++
-			if _, known := m.keys[sequence]; !known {
+			if _, known := m.keys[sequence]; !known && most > 0 {
 				missing = store.ExtendRanges(missing, sequence)
+				most--
 			}
 		}
+		return most
 	}
 	var waiting, redriven int64
+	roomForRedriven := int64(maxRedrivenKeys)
 	for run := range l.All() {
 		to := run.To
 		switch {
 		case run.IsRedriven():
 			to = min(to, run.From+ledger.MaxRedriven-redriven-1)
 			redriven += to - run.From + 1
+			roomForRedriven = visit(run.From, to, roomForRedriven)
+			continue
 		case run.State == ledger.Available:
 			to = min(to, run.From+ledger.MaxBehind-waiting-1)
 			waiting += to - run.From + 1
 		}
-		visit(run.From, to)
+		visit(run.From, to, math.MaxInt64)
 	}
 	first := max(l.Cursor(), log.First-1) + 1
 	switch {
 	case log.LateKeys || f.request.Alone || waiting >= ledger.MaxBehind:
 	case log.Selection != nil:
 		for _, r := range log.Selection.Ranges {
-			visit(max(r.From, first), r.To)
+			visit(max(r.From, first), r.To, math.MaxInt64)
 		}
 	case !f.HasFilter():
-		visit(first, min(log.Last, first+int64(f.missing)+log.Skim-1))
+		visit(first, min(log.Last, first+int64(f.missing)+log.Skim-1), math.MaxInt64)
 	}
 	if len(m.keys) > open+maxForgotten {
 		m.forgetFinished(l)

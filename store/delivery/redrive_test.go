@@ -188,7 +188,16 @@ func TestRedriveIsParkedUnderALimitOrBeyondTheCap(t *testing.T) {
 		t.Errorf("the ledger has %d redriven events", n)
 	}
 	h.appendDistinct(1)
-	if _, fresh := h.handleBatch(10, ledger.MaxRedriven+2000); fresh != 1 {
+	fresh := 0
+	for range 4 { // so many keys are too much for one fetch's timeout
+		h.db.keysRead = 0
+		old, n := h.handleBatch(10, ledger.MaxRedriven+2000)
+		fresh += n
+		if old == 0 || h.db.keysRead > ledger.MaxRedriven/3 {
+			t.Errorf("a fetch has read %d keys, and leased %d redriven events", h.db.keysRead, old)
+		}
+	}
+	if fresh != 1 {
 		t.Error("the new event has to wait")
 	}
 }

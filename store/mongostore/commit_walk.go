@@ -29,13 +29,23 @@ const fewRevisions = 100
 // walkCommits calls visit, in order, for each commit that overlaps the ranges, until visit returns false. Unless most
 // is allCommits, it moves staged events, and reads a single reply of at most that many commits.
 func (g *groupStorage) walkCommits(ctx context.Context, log string, ranges []eventRange, most int64, visit func(*commit) bool) error {
-	return g.walkCommitsIn(ctx, commitSource{collection: g.collections.log, batchSize: 10 * store.MaxBatch}, log, ranges, most, visit)
+	return g.walkCommitsIn(ctx, g.newCommitSource(), log, ranges, most, visit)
+}
+
+func (g *groupStorage) newCommitSource() commitSource {
+	return commitSource{collection: g.collections.log, batchSize: 10 * store.MaxBatch}
+}
+
+// withoutContent is a projection that leaves only the IDs, keys and timestamps of a commit's events.
+var withoutContent = bson.D{
+	{Key: "terms", Value: 0}, {Key: "events.type", Value: 0}, {Key: "events.metadata", Value: 0}, {Key: "events.payload", Value: 0},
 }
 
 type commitSource struct {
 	collection *mongo.Collection // the log, with the desired read concern
 	content    bson.D            // an additional filter
 	batchSize  int64             // the maximum number of commits in the first reply
+	keysOnly   bool              // read the commits withoutContent, and don't cache them
 }
 
 func (g *groupStorage) walkCommitsIn(ctx context.Context, from commitSource, log string, ranges []eventRange, most int64, visit func(*commit) bool) error {
@@ -56,6 +66,9 @@ func (g *groupStorage) walkCommitsIn(ctx context.Context, from commitSource, log
 	filter := append(anyOf(filters), from.content...)
 	order := bson.D{{Key: "partition", Value: 1}, {Key: "last", Value: 1}}
 	projection := projectUnless(slices.Collect(maps.Keys(cached)))
+	if from.keysOnly {
+		projection = withoutContent
+	}
 	cursor := new(peekedCursor)
 	var err error
 	if most == allCommits {
@@ -83,7 +96,9 @@ func (g *groupStorage) walkCommitsIn(ctx context.Context, from commitSource, log
 			if err := c.checkContent(); err != nil {
 				return err
 			}
-			s.cacheCommits([]*commit{c}, erasedAt)
+			if !from.keysOnly {
+				s.cacheCommits([]*commit{c}, erasedAt)
+			}
 		}
 		if !visit(c) || most != allCommits && cursor.RemainingBatchLength() == 0 {
 			return nil

@@ -3,11 +3,14 @@ package mongostore_test
 import (
 	"fmt"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mongostore"
 )
@@ -119,5 +122,45 @@ func TestLaterPageOfDeadLetters(t *testing.T) {
 	page, err := s.DeadLetters(t.Context(), "s", "g", &first[0], 1)
 	if err != nil || len(page) > 0 && page[0].Key != "" {
 		t.Errorf("after an erasure, the second page is %+v, %v", page, err)
+	}
+}
+
+// With order per key, a fetch needs the keys of all redriven events before it can reach a new one.
+func TestFetchBesideARedriveDownloadsNoPayloads(t *testing.T) {
+	tier.Ordinary(t)
+	t.Parallel()
+	const letters, payloadBytes = 3000, 2000
+	ctx := t.Context()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "s", 1)
+	group, err := s.client.Stream("s").EnsureGroup(ctx, "g", &rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	noError(t, err)
+	for ids := range slices.Chunk(numberIDs("e", letters), 50) {
+		events := eventsFor(0, ids...)
+		for i := range events {
+			events[i].Key = events[i].ID
+			events[i].Payload = rheo.JSON(strings.Repeat("x", payloadBytes))
+		}
+		s.append(t, "s", events...)
+		var rejections []store.Settlement
+		for _, d := range s.fetch(t, "s") {
+			rejections = append(rejections, store.Settlement{Lease: d.Lease, Outcome: store.Reject})
+		}
+		noError(t, s.trySettle(ctx, "s", rejections...))
+	}
+	_, err = group.RedriveAll(ctx, rheo.Filter{})
+	noError(t, err)
+	s.append(t, "s", eventsFor(0, "new")...)
+
+	fresh := s.newNeighbor(t)
+	var downloaded atomic.Int64
+	fresh.proxy.watchReplies(func(reply bson.Raw) { downloaded.Add(int64(len(reply))) })
+	deliveries, err := fresh.tryFetch(ctx, "s", 10)
+	noError(t, err)
+	if len(deliveries) != 10 || deliveries[9].ID != "new" || len(deliveries[0].Payload) < payloadBytes {
+		t.Errorf("the fetch has %d events, but not the new one or not their payloads", len(deliveries))
+	}
+	if n := downloaded.Load(); n > letters*payloadBytes/5 {
+		t.Errorf("the fetch has downloaded %d bytes", n)
 	}
 }

@@ -79,6 +79,10 @@ func countBytes(commits []*commit) (n int) {
 	return n
 }
 
+// manyKeys is the size from which a read of keys leaves out the payloads. A smaller read is usually for events that are
+// about to be delivered, so it pays to cache their commits.
+const manyKeys = 1000
+
 // Read implements [delivery.Reader].
 func (g *groupStorage) Read(ctx context.Context, r delivery.ReadRequest) error {
 	return commitReader{storage: g}.Read(ctx, r)
@@ -116,9 +120,11 @@ func (c commitReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 		}
 		return nil
 	}
+	source := c.storage.newCommitSource()
+	source.keysOnly = r.KeysOnly && missing >= manyKeys
 	// Trim moves events from the log to the retained copies, so reading in this order cannot miss an event.
 	for _, log := range []string{s.log, keptLog(s.log)} {
-		err := c.storage.walkCommits(withoutSession(ctx), log, ranges, allCommits, receive)
+		err := c.storage.walkCommitsIn(withoutSession(ctx), source, log, ranges, allCommits, receive)
 		if err != nil || missing <= 0 || !hasRoom {
 			return err
 		}
