@@ -20,11 +20,12 @@ import (
 // Staged events are stored among the scheduled events (schedule.go), as if they were overdue and already marked as moving.
 // An event normally has a document of its own, whose _id makes two transactions with the same event conflict. But a
 // document and its five index entries stay in the server's cache until the commit, which limits a transaction's size, so
-// the events of a large call share documents, called batches.
+// the events of a large call share documents, called batches. A batch has the _id of its first event, so two transactions
+// that repeat the same call still conflict.
 
 const (
 	// maxUnbatchedEvents is the size of the largest call whose events each get a document.
-	maxUnbatchedEvents = 10
+	maxUnbatchedEvents = 5
 	// maxBatchBytes limits a batch, unless it has only one event.
 	maxBatchBytes = 1 << 20
 )
@@ -49,6 +50,8 @@ type singleDocument struct {
 	Event  stagedEvent  `bson:",inline"`
 }
 
+// batchDocument can't be decoded by a process of schema version 2, because its name is an array. That keeps one that is
+// still running from deleting a batch without having appended it.
 type batchDocument struct {
 	Header stagedHeader  `bson:",inline"`
 	Names  []string      `bson:"name"` // in the same field, so that one index finds the IDs in both kinds of document
@@ -88,11 +91,11 @@ func stagedName(s *stream, partition int, id string) string {
 	return "\n" + joinID(s.log, partition, id)
 }
 
-func newStagedHeader(s *stream) stagedHeader {
+func newStagedHeader(s *stream, first *outgoingEvent) stagedHeader {
 	version := "!" + bson.NewObjectID().Hex()
 	return stagedHeader{
-		Key: joinID(s.log, "", "\n"+version), Stream: s.log, Place: storeparts.ScheduledPlace(time.Unix(0, 0), version), Version: version,
-		IsMoving: true, Log: s.log,
+		Key: joinID(s.log, first.given.Key, stagedName(s, first.partition, first.id)), Stream: s.log,
+		Place: storeparts.ScheduledPlace(time.Unix(0, 0), version), Version: version, IsMoving: true, Log: s.log,
 	}
 }
 
@@ -102,8 +105,7 @@ func newSingleDocuments(s *stream, events []*outgoingEvent) []singleDocument {
 		d := &documents[i]
 		d.Name = stagedName(s, e.partition, e.id)
 		d.Event = stagedEvent{Partition: e.partition, ID: e.id, Event: e.given}
-		d.Header = newStagedHeader(s)
-		d.Header.Key = joinID(s.log, e.given.Key, d.Name)
+		d.Header = newStagedHeader(s, e)
 	}
 	return documents
 }
@@ -115,7 +117,7 @@ func newBatchDocuments(s *stream, events []*outgoingEvent) (documents []*batchDo
 	for _, e := range events {
 		size := e.given.countBytes(e.id)
 		if batch == nil || len(batch.Events) == storeparts.MaxMovedEvents || bytes+size > maxBatchBytes {
-			batch = &batchDocument{Header: newStagedHeader(s)}
+			batch = &batchDocument{Header: newStagedHeader(s, e)}
 			documents = append(documents, batch)
 			bytes = 0
 		}

@@ -68,7 +68,19 @@ func TestBatchesKeepOrderAndIDs(t *testing.T) {
 	s.expectDocuments(t, "scheduled", bson.M{}, 0)
 }
 
-// Batches don't conflict, so the mover meets the same IDs in two transactions and in the log.
+func TestTransactionsThatRepeatALargeCallConflict(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "s", 1)
+	events := eventsFor(0, numberIDs("e", 20)...)
+	noError(t, s.appendIn(t.Context(), beginTransaction(t, s.database.Client()), events...))
+	err := s.appendIn(t.Context(), beginTransaction(t, s.database.Client()), events...)
+	if !isTransient(err) {
+		t.Errorf("the second call has returned %v, want a write conflict", err)
+	}
+}
+
+// Batches that start with different events don't conflict, so the mover meets the same IDs in two transactions and in the log.
 func TestBatchLosesOnlyTheEventsWhoseIDsAreTaken(t *testing.T) {
 	t.Parallel()
 	s := newProcess(t, mongostore.Options{})
@@ -79,8 +91,8 @@ func TestBatchLosesOnlyTheEventsWhoseIDsAreTaken(t *testing.T) {
 	first := beginTransaction(t, s.database.Client())
 	second := beginTransaction(t, s.database.Client())
 	noError(t, s.appendIn(t.Context(), first, eventsFor(0, ids...)...))
-	events := eventsFor(0, append(ids, "last")...)
-	events[9].Type = "second"
+	events := eventsFor(0, append([]string{"last"}, ids...)...)
+	events[10].Type = "second"
 	noError(t, s.appendIn(t.Context(), second, events...))
 	plain := eventsFor(0, "e0")
 	plain[0].Type = "plain"
