@@ -57,7 +57,7 @@ func TestCostOfAppend(t *testing.T) {
 	appendTx(errors.New("roll back"), "x", "y", "z")
 	appendTx(nil, "after the rollback")
 	noError(t, s.tryMove(t.Context()))
-	if documents := rare.countDocuments(func() { rare.append(t, "s", eventsFor(0, "first", "50", "last")...) }); documents > 45 { // fewer than n
+	if documents := rare.countDocuments(func() { rare.append(t, "s", eventsFor(0, "first", "50", "last")...) }); documents > 42 {
 		t.Errorf("an append has read %d documents", documents)
 	}
 	if ids := s.checkLog(t, "s", 0); len(ids) != n+3 {
