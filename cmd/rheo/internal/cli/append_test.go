@@ -178,7 +178,7 @@ func TestBadLine(t *testing.T) {
 		"no id":     {`{"k":"x"}`, "there is nothing at --id id"},
 		"long id":   {`{"id":"` + strings.Repeat("x", 256) + `"}`, "id has 256 bytes, must have 1 to 255"},
 		"too large": {`{"id":"x","p":"` + strings.Repeat("x", maxPayload) + `"}`, "the limit is 1048576"},
-		"endless":   {strings.Repeat("x", maxLine+1), "the line has more than"},
+		"endless":   {`"` + strings.Repeat("x", maxLine) + `"`, "the line has more than"},
 		"utf-8":     {"{\"id\":\"a\xff\"}", "UTF-8"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -208,7 +208,7 @@ func TestBadLineInPipe(t *testing.T) {
 	if r.code != exitFailed {
 		t.Errorf("exit %d", r.code)
 	}
-	contains(t, r.stderr, "<stdin>:812: invalid: payload must be JSON", "everything up to line 811 is in the stream (811 events)", "append all lines again")
+	contains(t, r.stderr, "<stdin>:812: this is not valid JSON", "everything up to line 811 is in the stream (811 events)", "append all lines again")
 	if got := len(events(t, s.ok("query", "n", "--json"))); got != 811 {
 		t.Errorf("%d events", got)
 	}

@@ -73,7 +73,7 @@ func TestSameRecordsHoweverSaved(t *testing.T) {
 		crlf := strings.ReplaceAll(text, "\n", "\r\n")
 		for way, file := range map[string]string{
 			"plain": text, "mark": byteOrderMark + crlf, "CR": strings.ReplaceAll(text, "\n", "\r"), "gzip": compress(text),
-			"UTF-16": encodeUTF16(byteOrderMark+crlf, binary.LittleEndian),
+			"UTF-16":         encodeUTF16(byteOrderMark+crlf, binary.LittleEndian),
 			"UTF-16 in gzip": compress(encodeUTF16(byteOrderMark+text, binary.BigEndian)),
 		} {
 			want := clean

@@ -65,7 +65,11 @@ func openText(in *bufio.Reader, encoding string) (*bufio.Reader, error) {
 		}
 		decoder = known.NewDecoder()
 	}
-	return bufio.NewReaderSize(transform.NewReader(in, strictDecoder{unicode.BOMOverride(decoder)}), bufferSize), nil
+	// BOMOverride waits for three bytes, but a pipe's first line can be as short as "1\n".
+	if first, _ := in.Peek(2); !bytes.HasSuffix(first, []byte("\n")) {
+		decoder = unicode.BOMOverride(decoder)
+	}
+	return bufio.NewReaderSize(transform.NewReader(in, strictDecoder{decoder}), bufferSize), nil
 }
 
 // hasPrefix peeks one byte at a time, so that it never blocks on a pipe for bytes that it doesn't need.
