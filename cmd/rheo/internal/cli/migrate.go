@@ -17,9 +17,10 @@ import (
 )
 
 const migrateHelp = `Creates what the store needs, such as tables and indexes, or brings it up to
-date. You can run it at any time, and in several processes at once. If a dump or
-another long transaction blocks it, it says so and waits while your service
-keeps running. It also repairs what a restore or a renamed schema has broken.
+date. To upgrade Rheo, first stop the processes of the old version, and take a
+backup. You can run it again, and in several processes at once. If a dump or
+another long transaction blocks it, it says so and waits. It also repairs what a
+restore or a renamed schema has broken.
 
 --print changes nothing. It prints a file for your own migration tool, such as
 goose or golang-migrate. By default this is the baseline for a new installation,
