@@ -173,9 +173,9 @@ func TestRedriveReadsTheLogOnce(t *testing.T) {
 	f.play(0, letters/2, settledWell)
 	f.expectRedrive(t.Context(), int64(letters/2), int64(letters/2))
 
-	afterFirstLetter := letters - 1 + others + letters/2
-	if f.log.events != afterFirstLetter {
-		t.Errorf("the redrive has read %d events, want the %d that follow the first dead letter", f.log.events, afterFirstLetter)
+	afterLetters := others + letters/2
+	if f.log.events != afterLetters {
+		t.Errorf("the redrive has read %d events, want the %d that follow the dead letters", f.log.events, afterLetters)
 	}
 	calls := 0
 	for _, op := range []faultstore.Op{faultstore.Read, faultstore.Query, faultstore.Groups, faultstore.Pending, faultstore.DeadLetters, faultstore.Repair} {
@@ -233,6 +233,7 @@ func (f *priceFeed) duringFirstRead(act func()) {
 func TestRedriveNoticesEventsThatArriveDuringItsScan(t *testing.T) {
 	f := newPriceFeed(t, &rheo.GroupConfig{Ordering: rheo.OrderingKey})
 	f.play(0, 100, settledBadly)
+	f.play(100, 200, settledWell)
 	f.duringFirstRead(func() { f.play(0, 30, settledWell) })
 	f.expectRedrive(t.Context(), 70, 30)
 }

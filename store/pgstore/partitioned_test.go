@@ -41,7 +41,7 @@ func TestPartitionedTablesKeepOtherRows(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	runSQL(t, d.url, `INSERT INTO rheo_kept SELECT stream_id, sequence, ts, partition, id, key, type, metadata, payload FROM rheo_events`)
+	runSQL(t, d.url, `INSERT INTO rheo_kept SELECT stream_id, sequence + 100, ts, partition, id, key, type, metadata, payload FROM rheo_events`)
 	columns := map[string]string{
 		"rheo_events": "stream_id", "rheo_kept": "stream_id", "rheo_scheduled": "stream_id",
 		"rheo_rejected": "group_id",

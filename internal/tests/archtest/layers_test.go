@@ -165,7 +165,9 @@ func importFault(e importEdge, modules []string) string {
 		return "no store imports another"
 	case e.Test:
 		return ""
-	case from == command && (to == "internal/wording" || to == "internal/redriveplan" || to == "internal/backlog"): // its go.mod fixes the root's version
+	case from == command && slices.Contains([]string{"internal/wording", "internal/redriveplan", "internal/backlog", "internal/times"}, to):
+		return "" // its go.mod fixes the root's version
+	case from == store && (to == "internal/timing" || to == "internal/dberr"): // helpers that each store would otherwise copy
 		return ""
 	case target == internal && !inRoot && moduleOf(to, modules) == "." && !servesProject(e.Dir):
 		return "the root's internal packages are for the root module: another module's version may differ"

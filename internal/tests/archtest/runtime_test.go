@@ -29,7 +29,7 @@ func TestImportDirectionOfRuntime(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, source := range readSources(t, repositoryRoot(t)) {
 		from := path.Base(path.Dir(source.Path))
-		isInternal := strings.HasPrefix(source.Path, "internal/")
+		isInternal := strings.HasPrefix(source.Path, "internal/") && !strings.HasPrefix(source.Path, "internal/reasons/") // not consumer/reasons
 		allowed, isRuntime := runtimeImports[from]
 		if source.Test || !isInternal || !isRuntime {
 			continue
