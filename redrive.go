@@ -40,7 +40,8 @@ func (g *Group) Redrive(ctx context.Context, letters ...DeadLetter) (int, error)
 	if err := g.checkCall(ctx); err != nil {
 		return 0, g.wrapError("redrive dead letters of", err)
 	}
-	n, err := g.redriveOffsets(ctx, func(yield func(offset, error) bool) {
+	r := redrive{group: g}
+	n, err := r.sendAll(ctx, func(yield func(offset, error) bool) {
 		for _, at := range sortOffsets(offsetsOfLetters(letters)) {
 			if !yield(at, nil) {
 				return
@@ -54,8 +55,10 @@ func (g *Group) Redrive(ctx context.Context, letters ...DeadLetter) (int, error)
 // [Group.DeadLetters]. It reads them a page at a time, so their payloads need not fit in memory. An event that fails
 // again during the call is not redriven a second time.
 func (g *Group) RedriveAll(ctx context.Context, filter Filter) (int64, error) {
-	n, err := g.redriveOffsets(ctx, func(yield func(offset, error) bool) {
+	r := redrive{group: g, listed: make(map[int][]keyedEvent)}
+	n, err := r.sendAll(ctx, func(yield func(offset, error) bool) {
 		for letter, err := range g.deadLetters(ctx, filter) {
+			r.listed[letter.Partition] = append(r.listed[letter.Partition], keyedEvent{letter.Sequence, letter.Key})
 			if !yield(offset{letter.Partition, letter.Sequence}, err) {
 				return
 			}
@@ -73,15 +76,14 @@ func AllowOutOfOrder(ctx context.Context) context.Context {
 	return context.WithValue(ctx, outOfOrderKey{}, true)
 }
 
-// redriveOffsets requires offsets in log order. If there is an order to keep, it first collects them all, so that one
-// pass over the log can check every dead letter.
-func (g *Group) redriveOffsets(ctx context.Context, offsets iter.Seq2[offset, error]) (int64, error) {
-	r := redrive{group: g}
+// sendAll requires offsets in log order. If there is an order to keep, it first collects them all, so that one pass
+// over the log can check every dead letter.
+func (r *redrive) sendAll(ctx context.Context, offsets iter.Seq2[offset, error]) (int64, error) {
 	var info GroupInfo
 	toCheck := make(map[int][]store.Range)
 	for ranges, err := range splitIntoSteps(store.Redrive, offsets) {
 		if err == nil && len(toCheck) == 0 {
-			info, err = g.readInfo(store.AllowPending(ctx))
+			info, err = r.group.readInfo(store.AllowPending(ctx))
 		}
 		if err != nil {
 			return r.count, markAmbiguous(err, r.count > 0)
@@ -95,6 +97,7 @@ func (g *Group) redriveOffsets(ctx context.Context, offsets iter.Seq2[offset, er
 		if err := r.sendStep(ctx, &info, ranges); err != nil {
 			return r.count, markAmbiguous(err, r.count > 0)
 		}
+		r.forgetListed(ranges)
 	}
 	for _, partition := range slices.Sorted(maps.Keys(toCheck)) {
 		if err := r.sendInOrder(ctx, &info, partition, toCheck[partition]); err != nil {
@@ -115,6 +118,26 @@ type redrive struct {
 	group *Group
 	count int64
 	left  errkind.OvertakenError
+	// listed has the dead letters that the call has read but not sent, by partition. It is nil if the caller has read them.
+	listed map[int][]keyedEvent
+}
+
+// forgetListed keeps a redrive without order from collecting all of its dead letters.
+func (r *redrive) forgetListed(sent map[int][]store.Range) {
+	for partition, letters := range r.listed {
+		if ranges := sent[partition]; len(ranges) > 0 {
+			last := ranges[len(ranges)-1].To
+			r.listed[partition] = slices.DeleteFunc(letters, func(e keyedEvent) bool { return e.sequence <= last })
+		}
+	}
+}
+
+// findLetters returns the dead letters in the ranges, with their keys.
+func (r *redrive) findLetters(ctx context.Context, partition int, ranges []store.Range) ([]keyedEvent, error) {
+	if r.listed != nil {
+		return r.listed[partition], nil
+	}
+	return r.group.findLetterKeys(ctx, partition, ranges)
 }
 
 // sendInOrder redrives those of a partition's dead letters in the ranges that no event has overtaken.
@@ -122,7 +145,7 @@ func (r *redrive) sendInOrder(ctx context.Context, info *GroupInfo, partition in
 	if partition < 0 || partition >= len(info.Partitions) { // let the store refuse it, as it does in any other group
 		return r.sendStep(ctx, info, map[int][]store.Range{partition: ranges})
 	}
-	letters, err := r.group.findLetterKeys(ctx, partition, ranges)
+	letters, err := r.findLetters(ctx, partition, ranges)
 	if err != nil {
 		return err
 	}
