@@ -27,6 +27,8 @@ type logRead struct {
 	from     *mongo.Collection
 	pipeline mongo.Pipeline
 	streams  []*stream // the streams whose staged events the result must include
+	// onlyNames, unless it is nil, lists the only staged events that matter, by their stagedName. It requires one stream.
+	onlyNames []string
 }
 
 // newLogRead returns a read of the commits that match filter, in no particular order.
@@ -50,7 +52,7 @@ func (m *mongoStore) startRead(ctx context.Context, r logRead) (*peekedCursor, e
 		return m.startAggregation(ctx, r.from, r.pipeline)
 	}
 	read := bson.D{{Key: "$unionWith", Value: bson.D{{Key: "coll", Value: r.from.Name()}, {Key: "pipeline", Value: r.pipeline}}}}
-	cursor, err := m.startAggregation(ctx, m.collections.scheduled, append(listStagedLogs(r.streams), read))
+	cursor, err := m.startAggregation(ctx, m.collections.scheduled, append(r.listStagedLogs(), read))
 	if err != nil {
 		return nil, err
 	}
@@ -91,17 +93,21 @@ func (m *mongoStore) startAggregation(ctx context.Context, from *mongo.Collectio
 }
 
 // listStagedLogs returns a pipeline that yields one document for each stream with staged events. MongoDB reads at most
-// one index entry per stream.
-func listStagedLogs(streams []*stream) mongo.Pipeline {
-	if len(streams) == 1 { // much cheaper to plan than a $group
+// one index entry per stream, or per name.
+func (r *logRead) listStagedLogs() mongo.Pipeline {
+	if len(r.streams) == 1 { // much cheaper to plan than a $group
+		filter := bson.D{{Key: "stream", Value: r.streams[0].log}, isStaged}
+		if r.onlyNames != nil {
+			filter = append(filter, bson.E{Key: "name", Value: bson.D{{Key: "$in", Value: r.onlyNames}}})
+		}
 		return mongo.Pipeline{
-			{{Key: "$match", Value: bson.D{{Key: "stream", Value: streams[0].log}, isStaged}}},
+			{{Key: "$match", Value: filter}},
 			{{Key: "$limit", Value: 1}},
 			{{Key: "$project", Value: bson.D{{Key: "_id", Value: 0}, {Key: stagedIn, Value: "$stream"}}}},
 		}
 	}
 	return mongo.Pipeline{
-		{{Key: "$match", Value: append(withLogs(streams), isStaged)}},
+		{{Key: "$match", Value: append(withLogs(r.streams), isStaged)}},
 		{{Key: "$sort", Value: bson.D{{Key: "stream", Value: 1}, {Key: "place", Value: 1}}}},
 		{{Key: "$group", Value: bson.D{{Key: "_id", Value: "$stream"}}}},
 		{{Key: "$project", Value: bson.D{{Key: "_id", Value: 0}, {Key: stagedIn, Value: "$_id"}}}},

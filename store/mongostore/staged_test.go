@@ -182,6 +182,21 @@ func TestCostOfStaging(t *testing.T) {
 	}
 }
 
+func TestFindIDsMovesStagedEventsOnlyForItsOwnIDs(t *testing.T) {
+	t.Parallel()
+	s := newProcess(t, mongostore.Options{})
+	s.create(t, "s", 1)
+	s.commit(t, eventsFor(0, numberIDs("e", 20)...)...)
+	s.expectCommands(t, "another ID", 2, func() error {
+		_, err := s.FindIDs(t.Context(), "s", map[int][]string{0: {"other"}})
+		return err
+	})
+	found, err := s.FindIDs(t.Context(), "s", map[int][]string{0: {"e7"}})
+	if err != nil || len(found) != 1 || found[0].Sequence != 8 {
+		t.Errorf("found %+v, %v; want the staged event with sequence 8", found, err)
+	}
+}
+
 // Once the staged events have been moved, only an append still pays for them.
 func TestCommandsAfterStaging(t *testing.T) {
 	t.Parallel()
