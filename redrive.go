@@ -76,6 +76,15 @@ func AllowOutOfOrder(ctx context.Context) context.Context {
 	return context.WithValue(ctx, outOfOrderKey{}, true)
 }
 
+// redrive holds the results of one call.
+type redrive struct {
+	group *Group
+	count int64
+	left  errkind.OvertakenError
+	// listed has the dead letters that the call has read but not sent, by partition. It is nil if the caller has read them.
+	listed map[int][]keyedEvent
+}
+
 // sendAll requires offsets in log order. If there is an order to keep, it first collects them all, so that one pass
 // over the log can check every dead letter.
 func (r *redrive) sendAll(ctx context.Context, offsets iter.Seq2[offset, error]) (int64, error) {
@@ -112,15 +121,6 @@ func (r *redrive) sendAll(ctx context.Context, offsets iter.Seq2[offset, error])
 }
 
 func isOrdered(o Ordering) bool { return o == OrderingKey || o == OrderingPartition }
-
-// redrive holds the results of one call.
-type redrive struct {
-	group *Group
-	count int64
-	left  errkind.OvertakenError
-	// listed has the dead letters that the call has read but not sent, by partition. It is nil if the caller has read them.
-	listed map[int][]keyedEvent
-}
 
 // forgetListed keeps a redrive without order from collecting all of its dead letters.
 func (r *redrive) forgetListed(sent map[int][]store.Range) {

@@ -20,7 +20,7 @@ import (
 // Groups implements [rheo.Store].
 func (p *pgStore) Groups(ctx context.Context, streamName string, names ...string) (infos []rheo.GroupInfo, err error) {
 	err = p.withStream(ctx, streamName, func(s *stream) error {
-		infos, err = p.readGroups(ctx, map[int64]string{s.id: s.name}, names, func(queue func(*pgx.Batch)) error {
+		infos, err = p.readGroups(map[int64]string{s.id: s.name}, names, func(queue func(*pgx.Batch)) error {
 			return p.readStream(ctx, s, queue)
 		})
 		return err
@@ -34,7 +34,7 @@ func (p *pgStore) Groups(ctx context.Context, streamName string, names ...string
 // readGroups describes the named groups of the streams, or all their groups if names is nil. streams maps each stream's
 // ID to its name. The result is sorted by stream ID and group name.
 func (p *pgStore) readGroups(
-	ctx context.Context, streams map[int64]string, names []string, send func(queue func(*pgx.Batch)) error,
+	streams map[int64]string, names []string, send func(queue func(*pgx.Batch)) error,
 ) ([]rheo.GroupInfo, error) {
 	ids := slices.Collect(maps.Keys(streams))
 	var c groupCollector

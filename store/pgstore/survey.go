@@ -41,7 +41,7 @@ func (p *pgStore) GroupsOf(ctx context.Context, names ...string) ([]rheo.GroupIn
 	if err := p.moveStagedOf(ctx, staged); err != nil {
 		return nil, err
 	}
-	infos, err := p.readGroups(ctx, streams, nil, func(queue func(*pgx.Batch)) error { return p.pool.roundTrip(ctx, reading, queue) })
+	infos, err := p.readGroups(streams, nil, func(queue func(*pgx.Batch)) error { return p.pool.roundTrip(ctx, reading, queue) })
 	slices.SortStableFunc(infos, func(a, b rheo.GroupInfo) int { return strings.Compare(a.Stream, b.Stream) })
 	return infos, err
 }
