@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270108024059-7a3234e0dbbb
+	github.com/rheo-go/rheo v0.0.0-20270108084200-350f0e572372
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )

@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/go-sql-driver/mysql v1.11.0
-	github.com/rheo-go/rheo v0.0.0-20270108024059-7a3234e0dbbb
+	github.com/rheo-go/rheo v0.0.0-20270108084200-350f0e572372
 	go.uber.org/goleak v1.3.0
 )
 
