@@ -55,7 +55,11 @@ func TestKeylessBatchesNeedNoMoreFetches(t *testing.T) {
 					b.appendFor(1, key)
 				}
 				b.store.Inject(faultstore.Delay(20*time.Millisecond), faultstore.Fetch)
-				defer start(b, func(ctx context.Context, _ []*rheo.Delivery) error { return workFor(ctx, time.Millisecond) })()
+				// If calls ended at the same instant, the scheduler would decide how many of them share the next fetch.
+				handle := func(ctx context.Context, batch []*rheo.Delivery) error {
+					return workFor(ctx, time.Millisecond+time.Duration(batch[0].Sequence))
+				}
+				defer start(b, handle)()
 				b.waitUntilFinished()
 				for _, call := range b.store.Calls(faultstore.Fetch) {
 					fetches[ordering] += min(len(call.Deliveries), 1)
