@@ -96,6 +96,7 @@ func TestLostLeaseCounters(t *testing.T) {
 		if err := receiver.Settle(t.Context(), nil, events...); !errors.Is(err, rheo.ErrStaleLease) {
 			t.Fatal(err)
 		}
+		synctest.Wait() // the loss is reported after Settle has its result
 		p.expect(map[string]map[string]float64{
 			"rheo.leases.renewed": {inBilling: 1},
 			"rheo.leases.lost":    {inBilling: 1},
