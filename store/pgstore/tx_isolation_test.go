@@ -261,3 +261,24 @@ func TestTransactorAtEachLevel(t *testing.T) {
 		}
 	})
 }
+
+// One call revokes the leases of several partitions, while a transaction is open for each of them.
+func TestSeekStopsCommitsInEachPartition(t *testing.T) {
+	t.Parallel()
+	const partitions = 3
+	ctx := t.Context()
+	e := effects{newDatabase(t, pgstore.Options{}), t}
+	runSQL(t, e.url, "CREATE TABLE effects (sequence bigint)")
+	orders := e.createStream(t, "orders", partitions, "g")
+	for partition := range partitions {
+		failOn(t, errorOf(orders.AppendTo(ctx, partition, rheo.Event{})))
+	}
+	var open []pgx.Tx
+	for _, delivery := range e.mustFetch(t, "orders", "g", partitions) {
+		open = append(open, e.mustHandle(t, delivery))
+	}
+	failOn(t, orders.Group("g").Seek(ctx, rheo.Beginning))
+	for _, tx := range open {
+		checkLost(t, tx.Commit(ctx))
+	}
+}
