@@ -26,21 +26,12 @@ const allCommits = 0
 // follow.
 const fewRevisions = 100
 
-// walkCommits calls visit, in order, for each commit that overlaps the ranges, until visit returns false. Unless most
-// is allCommits, it moves staged events, and reads a single reply of at most that many commits.
-func (g *groupStorage) walkCommits(ctx context.Context, log string, ranges []eventRange, most int64, visit func(*commit) bool) error {
-	return g.walkCommitsIn(ctx, g.newCommitSource(), log, ranges, most, visit)
-}
-
-func (g *groupStorage) newCommitSource() commitSource {
-	return commitSource{collection: g.collections.log, batchSize: 10 * store.MaxBatch}
-}
-
 // withoutContent is a projection that leaves only the IDs, keys and timestamps of a commit's events.
 var withoutContent = bson.D{
 	{Key: "terms", Value: 0}, {Key: "events.type", Value: 0}, {Key: "events.metadata", Value: 0}, {Key: "events.payload", Value: 0},
 }
 
+// commitSource says how to read commits.
 type commitSource struct {
 	collection *mongo.Collection // the log, with the desired read concern
 	content    bson.D            // an additional filter
@@ -48,7 +39,14 @@ type commitSource struct {
 	keysOnly   bool              // read the commits withoutContent, and don't cache them
 }
 
-func (g *groupStorage) walkCommitsIn(ctx context.Context, from commitSource, log string, ranges []eventRange, most int64, visit func(*commit) bool) error {
+// newCommitSource returns a source that reads whole commits from the log, without a filter.
+func (g *groupStorage) newCommitSource() commitSource {
+	return commitSource{collection: g.collections.log, batchSize: 10 * store.MaxBatch}
+}
+
+// walkCommits calls visit, in order, for each commit that overlaps the ranges, until visit returns false. Unless most
+// is allCommits, it moves staged events, and reads a single reply of at most that many commits.
+func (g *groupStorage) walkCommits(ctx context.Context, from commitSource, log string, ranges []eventRange, most int64, visit func(*commit) bool) error {
 	s := g.group.stream
 	erasedAt := s.erasedAt.Load() // load before reading, so that a concurrent erasure prevents caching
 	if most == allCommits {

@@ -38,7 +38,7 @@ func (g *groupStorage) readAhead(ctx context.Context, rows []delivery.Row, limit
 	const maxCommits = 1000
 	s := g.group.stream
 	var found []*commit
-	err := g.walkCommits(ctx, s.log, listLikelyEvents(rows, int64(limit), now.UnixMicro()), maxCommits, func(c *commit) bool {
+	err := g.walkCommits(ctx, g.newCommitSource(), s.log, listLikelyEvents(rows, int64(limit), now.UnixMicro()), maxCommits, func(c *commit) bool {
 		found = append(found, c)
 		s.raiseLast(c.Partition, c.Last)
 		return true
@@ -124,7 +124,7 @@ func (c commitReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 	source.keysOnly = r.KeysOnly && missing >= manyKeys
 	// Trim moves events from the log to the retained copies, so reading in this order cannot miss an event.
 	for _, log := range []string{s.log, keptLog(s.log)} {
-		err := c.storage.walkCommitsIn(withoutSession(ctx), source, log, ranges, allCommits, receive)
+		err := c.storage.walkCommits(withoutSession(ctx), source, log, ranges, allCommits, receive)
 		if err != nil || missing <= 0 || !hasRoom {
 			return err
 		}
@@ -155,7 +155,7 @@ func (g *groupStorage) Select(ctx context.Context, where []store.Predicate, rang
 				wanted = append(wanted, eventRange{partition, within[partition].From, within[partition].To})
 			}
 			var commits, events int64
-			err := g.walkCommitsIn(withoutSession(ctx), source, s.log, wanted, allCommits, func(c *commit) bool {
+			err := g.walkCommits(withoutSession(ctx), source, s.log, wanted, allCommits, func(c *commit) bool {
 				commits++
 				events += int64(len(c.Events))
 				g.eventsPerCommit.Store(events / commits)
