@@ -76,17 +76,11 @@ func TestPrintedMongoSchema(t *testing.T) {
 	t.Parallel()
 	s, db := newMongo(t)
 	ctx := t.Context()
-	printed := db.Collection("printed")
-	updates := regexp.MustCompile(`db.getCollection\("x_schema"\).updateOne\((\{.*?\}), (\{.*\}), \{upsert: true\}\);`)
-	for _, match := range updates.FindAllStringSubmatch(s.ok("migrate", "--print"), -1) {
-		var filter, update bson.D
-		must(t, bson.UnmarshalExtJSON([]byte(match[1]), false, &filter))
-		must(t, bson.UnmarshalExtJSON([]byte(match[2]), false, &update))
-		value(printed.UpdateOne(ctx, filter, update, options.UpdateOne().SetUpsert(true)))(t)
-	}
+	scripted, printed := newMongo(t)
+	runPrintedMongosh(scripted, printed)
 	s.ok("migrate")
 	var got, want []bson.D
-	must(t, value(printed.Find(ctx, bson.D{}))(t).All(ctx, &got))
+	must(t, value(printed.Collection("x_schema").Find(ctx, bson.D{}))(t).All(ctx, &got))
 	must(t, value(db.Collection("x_schema").Find(ctx, bson.D{}))(t).All(ctx, &want))
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("the script stores %v, want %v", got, want)
