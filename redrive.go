@@ -85,8 +85,8 @@ type redrive struct {
 	listed map[int][]keyedEvent
 }
 
-// sendAll requires offsets in log order. If there is an order to keep, it first collects them all, so that one pass
-// over the log can check every dead letter.
+// sendAll redrives the dead letters at the offsets, which must be in log order. If there is an order to keep, it first
+// collects them all, so that one pass over the log can check every dead letter.
 func (r *redrive) sendAll(ctx context.Context, offsets iter.Seq2[offset, error]) (int64, error) {
 	var info GroupInfo
 	toCheck := make(map[int][]store.Range)
@@ -122,7 +122,7 @@ func (r *redrive) sendAll(ctx context.Context, offsets iter.Seq2[offset, error])
 
 func isOrdered(o Ordering) bool { return o == OrderingKey || o == OrderingPartition }
 
-// forgetListed keeps a redrive without order from collecting all of its dead letters.
+// forgetListed removes the dead letters that were sent from r.listed, so that it stays small in an unordered group.
 func (r *redrive) forgetListed(sent map[int][]store.Range) {
 	for partition, letters := range r.listed {
 		if ranges := sent[partition]; len(ranges) > 0 {
