@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 
@@ -139,6 +140,7 @@ func TestFetchBesideARedriveDownloadsNoPayloads(t *testing.T) {
 		events := eventsFor(0, ids...)
 		for i := range events {
 			events[i].Key = events[i].ID
+			events[i].Timestamp = time.Unix(0, 0) // stored as 0, like the timestamp of a trimmed event
 			events[i].Payload = rheo.JSON(strings.Repeat("x", payloadBytes))
 		}
 		s.append(t, "s", events...)
@@ -162,5 +164,14 @@ func TestFetchBesideARedriveDownloadsNoPayloads(t *testing.T) {
 	}
 	if n := downloaded.Load(); n > letters*payloadBytes/5 {
 		t.Errorf("the fetch has downloaded %d bytes", n)
+	}
+
+	blocked := eventsFor(0, "blocked")
+	blocked[0].Key = fmt.Sprint("e", letters-1)
+	s.append(t, "s", blocked...)
+	deliveries, err = fresh.tryFetch(ctx, "s", 10)
+	noError(t, err)
+	if slices.ContainsFunc(deliveries, func(d *rheo.Delivery) bool { return d.ID == "blocked" }) {
+		t.Error("an event has overtaken a redriven one with its key")
 	}
 }

@@ -102,7 +102,8 @@ func (c commitReader) Read(ctx context.Context, r delivery.ReadRequest) error {
 		for _, part := range intersectRanges(delivery.RangesIn(r.Ranges, found.Partition), found.First, found.Last) {
 			for sequence := part.From; sequence <= part.To && hasRoom; sequence++ {
 				entry := &found.Events[sequence-found.First]
-				exists := entry.At != 0 || entry.Payload != "" // an erased event keeps its timestamp
+				// Trim clears every field. An erased event keeps its timestamp, and a read of keys has no payloads.
+				exists := entry.At != 0 || entry.Payload != "" || entry.Key != ""
 				if exists {
 					e := found.eventAt(sequence)
 					missing--
