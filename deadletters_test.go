@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -290,4 +291,29 @@ func TestRedriveThatCannotCheckChangesNothing(t *testing.T) {
 			t.Errorf("when %s fails, RedriveAll returns %d, %v", op, n, err)
 		}
 	}
+}
+
+// While the call works on the first partition, somebody else redrives and finishes a later dead letter of the second.
+func TestRedriveAllRereadsTheDeadLettersOfALaterPartition(t *testing.T) {
+	ctx := t.Context()
+	f := newPriceFeed(t, nil)
+	client := f.group.Stream().Client()
+	f.check(f.group.Stream().Delete(ctx))
+	stream, err := client.EnsureStream(ctx, "prices", &rheo.StreamConfig{Partitions: 2})
+	f.check(err)
+	f.group, err = stream.EnsureGroup(ctx, "table", &rheo.GroupConfig{Ordering: rheo.OrderingPartition})
+	f.check(err)
+	for _, partition := range []int{0, 1, 1} {
+		_, err := stream.AppendTo(ctx, partition, rheo.Event{})
+		f.check(err)
+		f.settleDue(1, settledBadly)
+	}
+	var once sync.Once
+	f.expectRedrive(rheo.WithProgress(ctx, func(int64) {
+		once.Do(func() {
+			_, err := f.group.Redrive(ctx, rheo.DeadLetter{Event: rheo.Event{Partition: 1, Sequence: 2}})
+			f.check(err)
+			f.settleDue(2, settledWell)
+		})
+	}), 1, 1)
 }

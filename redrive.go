@@ -81,7 +81,7 @@ type redrive struct {
 	group *Group
 	count int64
 	left  errkind.OvertakenError
-	// listed has the dead letters that the call has read but not sent, by partition. It is nil if the caller has read them.
+	// listed has the dead letters that the call has read but not sent, by partition. If it is nil, they must be read.
 	listed map[int][]keyedEvent
 }
 
@@ -107,6 +107,9 @@ func (r *redrive) sendAll(ctx context.Context, offsets iter.Seq2[offset, error])
 			return r.count, markAmbiguous(err, r.count > 0)
 		}
 		r.forgetListed(ranges)
+	}
+	if len(toCheck) > 1 { // a partition's dead letters can change while it waits for the others
+		r.listed = nil
 	}
 	for _, partition := range slices.Sorted(maps.Keys(toCheck)) {
 		if err := r.sendInOrder(ctx, &info, partition, toCheck[partition]); err != nil {
