@@ -66,7 +66,7 @@ func openText(in *bufio.Reader, encoding string) (*bufio.Reader, error) {
 		decoder = known.NewDecoder()
 	}
 	// BOMOverride waits for three bytes, but a pipe's first line can be as short as "1\n".
-	if first, _ := in.Peek(2); !bytes.HasSuffix(first, []byte("\n")) {
+	if first, _ := in.Peek(2); !bytes.ContainsAny(first, "\r\n") {
 		decoder = unicode.BOMOverride(decoder)
 	}
 	return bufio.NewReaderSize(transform.NewReader(in, strictDecoder{decoder}), bufferSize), nil
