@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/rheosuture
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270108102717-d2aa8a63abf3
+	github.com/rheo-go/rheo v0.0.0-20270108105010-4a677af4fe6a
 	github.com/thejerf/suture/v4 v4.0.6
 	go.uber.org/goleak v1.3.0
 )
