@@ -9,6 +9,7 @@ import (
 
 	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/observe"
@@ -43,6 +44,7 @@ type storeInterfaces struct {
 	heartbeats    store.HeartbeatKeeper
 	history       store.HistoryKeeper
 	holds         HoldKeeper
+	jobs          jobtable.Keeper
 	keptCounter   store.KeptCounter
 	keptFinder    store.KeptFinder
 	lastLetters   LastDeadLetterReader
@@ -66,6 +68,7 @@ func newBackend(s Store, observer observe.Observer) *backend {
 	found.heartbeats, _ = wrapped.As[store.HeartbeatKeeper](s)
 	found.history, _ = wrapped.As[store.HistoryKeeper](s)
 	found.holds, _ = wrapped.As[HoldKeeper](s)
+	found.jobs, _ = wrapped.As[jobtable.Keeper](s)
 	found.keptCounter, _ = wrapped.As[store.KeptCounter](s)
 	found.keptFinder, _ = wrapped.As[store.KeptFinder](s)
 	found.lastLetters, _ = wrapped.As[LastDeadLetterReader](s)
@@ -96,6 +99,7 @@ func (b *backend) bind(tx Tx) (*backend, error) {
 	}
 	found := storeInterfaces{store: bound}
 	found.scheduler, _ = wrapped.As[Scheduler](bound)
+	found.jobs, _ = wrapped.As[jobtable.Keeper](bound)
 	return &backend{direct: found, observer: b.observer, inTx: true}, nil
 }
 
@@ -134,6 +138,22 @@ func (b *backend) PoolUsage() dbpool.Usage {
 		return dbpool.Usage{}
 	}
 	return b.direct.pool.PoolUsage()
+}
+
+// findJobPool returns nil unless the store can keep job tables.
+func (b *backend) findJobPool() jobtable.Pool {
+	if b.direct.jobs == nil {
+		return nil
+	}
+	return b.direct.jobs.JobPool()
+}
+
+// findJobTx is like findJobPool, and also returns nil outside a transaction.
+func (b *backend) findJobTx() jobtable.Tx {
+	if b.direct.jobs == nil || !b.inTx {
+		return nil
+	}
+	return b.direct.jobs.JobTx()
 }
 
 func (b *backend) storeType() string { return fmt.Sprintf("%T", b.direct.store) }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/lease"
+	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rates"
 	"github.com/rheo-go/rheo/internal/skipped"
 	"github.com/rheo-go/rheo/internal/wording"
@@ -37,6 +38,10 @@ type EventState struct {
 	// At is when the event became a dead letter. For [StateHandledOrDiscarded], it is the time of the group's last
 	// discard.
 	At time.Time `json:"at,omitzero"`
+	// Job is the status of the event's job, such as "succeeded" or "cancelled", and JobID is its ID. Both are empty
+	// unless the group has a [JobTable] with a row for the event.
+	Job   string `json:"job,omitempty"`
+	JobID string `json:"job_id,omitempty"`
 }
 
 // State is the stage that an event has reached in a group.
@@ -75,6 +80,9 @@ const (
 // String returns a human-readable description of the state, without the group's name.
 func (s EventState) String() string {
 	text := s.describeState()
+	if s.Job != "" {
+		text += "; " + describeJob(s.Job)
+	}
 	if s.Why != "" {
 		text += "; " + s.Why
 	}
@@ -82,6 +90,16 @@ func (s EventState) String() string {
 		text += "; error: " + wording.Headline(s.Error)
 	}
 	return text
+}
+
+func describeJob(status string) string {
+	switch status {
+	case jobtable.Succeeded, jobtable.Failed:
+		return "the job has " + status
+	case jobtable.Cancelled:
+		return "the job was cancelled"
+	}
+	return "the job is " + status
 }
 
 func (s EventState) describeState() string {
@@ -142,7 +160,11 @@ func (g *Group) readState(ctx context.Context, event *Event) (EventState, error)
 	if err := cmp.Or(g.checkCall(ctx), g.stream.checkFindable(event)); err != nil {
 		return EventState{}, err
 	}
-	state, err := g.readLoggedState(ctx, event)
+	stream, err := g.stream.readInfo(ctx, g.stream.client.store)
+	if err != nil {
+		return EventState{}, err
+	}
+	state, err := g.readLoggedState(ctx, &stream, event)
 	if !errors.Is(err, errNotInLog) {
 		return state, err
 	}
@@ -151,9 +173,9 @@ func (g *Group) readState(ctx context.Context, event *Event) (EventState, error)
 		return EventState{}, err
 	}
 	if scheduled != nil {
-		return g.readScheduledState(ctx, scheduled)
+		return g.readScheduledState(ctx, &stream, scheduled)
 	}
-	state, err = g.readLoggedState(ctx, event) // the event may have become due since the first lookup
+	state, err = g.readLoggedState(ctx, &stream, event) // the event may have become due since the first lookup
 	if errors.Is(err, errNotInLog) {
 		err = fmt.Errorf("%w: event %q with the key %q is neither in the log nor scheduled; it may have been cancelled or removed, "+
 			"or its transaction has not committed", ErrNotFound, event.ID, event.Key)
@@ -184,15 +206,17 @@ func (s *Stream) findScheduledByID(ctx context.Context, event *Event) (found *Sc
 	return found, nil
 }
 
-func (g *Group) readScheduledState(ctx context.Context, e *ScheduledEvent) (EventState, error) {
+func (g *Group) readScheduledState(ctx context.Context, stream *StreamInfo, e *ScheduledEvent) (EventState, error) {
 	if _, err := g.readInfo(ctx); err != nil { // the group must exist, as for any other event
 		return EventState{}, err
 	}
-	return EventState{Group: g.name, State: StateScheduled, Until: e.At}, nil
+	states := []EventState{{Group: g.name, State: StateScheduled, Until: e.At}}
+	err := g.openJobs(ctx, describeForJobs(stream)).addStatuses(ctx, []*TracedEvent{{Event: e.Event}}, states)
+	return states[0], err
 }
 
-func (g *Group) readLoggedState(ctx context.Context, event *Event) (EventState, error) {
-	traced, err := g.stream.readTraced(ctx, event)
+func (g *Group) readLoggedState(ctx context.Context, stream *StreamInfo, event *Event) (EventState, error) {
+	traced, err := g.stream.readTraced(ctx, *stream, event)
 	if err != nil {
 		return EventState{}, err
 	}
@@ -200,7 +224,7 @@ func (g *Group) readLoggedState(ctx context.Context, event *Event) (EventState, 
 	if err != nil {
 		return EventState{}, err
 	}
-	states, err := g.readStates(ctx, &info, []*TracedEvent{traced})
+	states, err := g.readStates(ctx, stream, &info, []*TracedEvent{traced})
 	if err != nil {
 		return EventState{}, err
 	}
@@ -209,11 +233,7 @@ func (g *Group) readLoggedState(ctx context.Context, event *Event) (EventState, 
 
 // readTraced reads an event by sequence number, or else by key and ID. If the event was trimmed or erased, the result
 // has only its offset and the ID that the caller supplied.
-func (s *Stream) readTraced(ctx context.Context, event *Event) (*TracedEvent, error) {
-	info, err := s.readInfo(ctx, s.client.store)
-	if err != nil {
-		return nil, err
-	}
+func (s *Stream) readTraced(ctx context.Context, info StreamInfo, event *Event) (_ *TracedEvent, err error) {
 	at := offset{event.Partition, event.Sequence}
 	if at.sequence == 0 {
 		at, err = s.findOffset(ctx, event, len(info.Last))
@@ -227,6 +247,10 @@ func (s *Stream) readTraced(ctx context.Context, event *Event) (*TracedEvent, er
 	if at.partition >= len(info.Last) || at.sequence > info.Last[at.partition] {
 		return nil, fmt.Errorf("%w: the stream has no event %d in partition %d", ErrNotFound, at.sequence, at.partition)
 	}
+	return s.readTracedAt(ctx, &info, at, event.ID)
+}
+
+func (s *Stream) readTracedAt(ctx context.Context, info *StreamInfo, at offset, id string) (*TracedEvent, error) {
 	stored, err := s.readAt(ctx, at)
 	if err != nil {
 		return nil, err
@@ -234,12 +258,12 @@ func (s *Stream) readTraced(ctx context.Context, event *Event) (*TracedEvent, er
 	if stored != nil {
 		return &TracedEvent{Event: *stored}, nil
 	}
-	gone := Event{ID: event.ID, Stream: s.name, Partition: at.partition, Sequence: at.sequence}
+	gone := Event{ID: id, Stream: s.name, Partition: at.partition, Sequence: at.sequence}
 	return &TracedEvent{Event: gone, IsErased: at.sequence >= info.First[at.partition]}, nil
 }
 
 // readStates returns each event's state in this group. Read info after the events, so that it covers them.
-func (g *Group) readStates(ctx context.Context, info *GroupInfo, events []*TracedEvent) ([]EventState, error) {
+func (g *Group) readStates(ctx context.Context, stream *StreamInfo, info *GroupInfo, events []*TracedEvent) ([]EventState, error) {
 	filter, err := info.Config.Filter.parse()
 	if err != nil {
 		return nil, err
@@ -276,7 +300,7 @@ func (g *Group) readStates(ctx context.Context, info *GroupInfo, events []*Trace
 		}
 		states[i] = concludeState(e, &facts)
 	}
-	return states, nil
+	return states, g.openJobs(ctx, describeForJobs(stream)).addStatuses(ctx, events, states)
 }
 
 // mayBePendingOrDead reports whether e may be pending or a dead letter. For any other event, info alone determines the

@@ -2,13 +2,15 @@ package rheo
 
 import (
 	"context"
-	"database/sql"
+	"errors"
+	"fmt"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/dbpool"
+	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/store"
 )
 
 // This file exposes unexported functions to Rheo's other packages, which call them through package rheohook.
@@ -24,56 +26,81 @@ func init() {
 		NextScheduled:       (*Client).findNextScheduled,
 		SimulateProcess:     func(c *Client) { c.consumers.SimulateProcess() },
 	}
-	storehook.RegisteredForJobs = storehook.JobFuncs[Client, Stream, Consumer, Event, Delivery, Filter, Tx, SQLExecutor]{
-		Describe:     func(c *Client) (*slog.Logger, string) { return c.logger, c.process },
-		OpenTx:       openSQLTx,
-		PrepareEvent: func(s *Stream, e *Event) error { return s.prepareEvent(e, 0, 1, nil) },
-		ParseErasure: parseErasure,
-		IsStrict:     func(d *Delivery) bool { return settingsOf(d).isStrict.Load() },
-		IsAckedTx:    func(d *Delivery) bool { return d.held != nil && d.held.IsAckedTx() },
-		SetCompanion: (*Consumer).setCompanion,
+	storehook.RegisteredForJobs = storehook.JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx]{
+		Describe:         func(c *Client) (*slog.Logger, string) { return c.logger, c.process },
+		FindPool:         (*Client).findJobPool,
+		BindTx:           (*Client).bindJobTx,
+		PrepareEvent:     func(s *Stream, e *Event) error { return s.prepareEvent(e, 0, 1, nil) },
+		ParseFilter:      parseJobFilter,
+		Erase:            (*Stream).eraseCountingJobs,
+		FindEvents:       (*Stream).findJobEvents,
+		FindFates:        (*Group).findFates,
+		FailDead:         (*Group).failDeadJobs,
+		SummarizeLetters: (*Group).summarizeLetters,
+		ListUnfinished:   (*Group).listUnfinished,
+		Reopen:           (*Group).reopenJobEvents,
+		HoldsLease:       (*Group).holdsLease,
+		IsStrict:         func(d *Delivery) bool { return settingsOf(d).isStrict.Load() },
+		IsAckedTx:        func(d *Delivery) bool { return d.held != nil && d.held.IsAckedTx() },
+		IsRefusal:        func(err error) bool { return errors.As(err, new(*refusalError)) },
+		SetCompanion:     func(c *Consumer, companion storehook.Companion[Delivery]) { c.companion = companion },
 	}
 }
 
-func openSQLTx(tx Tx) (SQLExecutor, *sql.DB) {
-	own, _ := tx.(sqlTx)
-	return own.executor, own.pool
-}
+var errNoJobs = fmt.Errorf("%w: jobs need the store pgstore, mysqlstore or sqlitestore, and a transactor on its database "+
+	"from rheo.NewTransactor or the store's NewTransactor", ErrUnsupported)
 
-func parseErasure(filter Filter) (matches func(*Event) bool, err error) {
-	if err := filter.checkSelection("name the keys or conditions to erase"); err != nil {
+func (c *Client) findJobPool(ctx context.Context) (jobtable.Pool, error) {
+	if err := c.checkCall(ctx); err != nil {
 		return nil, err
 	}
-	where, err := filter.parse()
-	return func(e *Event) bool { return meetsAll(where, e) }, err
+	pool := c.store.findJobPool()
+	if pool == nil {
+		return nil, errNoJobs
+	}
+	return pool, nil
 }
 
-func (c *Consumer) setCompanion(task, afterDrain func(context.Context)) {
-	c.companion = task
-	c.afterDrain = afterDrain
+func (c *Client) bindJobTx(ctx context.Context, tx Tx) (jobtable.Tx, error) {
+	bound, err := c.bindTx(ctx, tx)
+	if err != nil {
+		return nil, err
+	}
+	jobTx := bound.findJobTx()
+	if jobTx == nil {
+		return nil, errNoJobs
+	}
+	return jobTx, nil
+}
+
+func parseJobFilter(filter Filter, isForChange bool) ([]store.Predicate, error) {
+	if isForChange {
+		err := filter.checkLists()
+		if err == nil && !filter.isEmpty() {
+			err = filter.checkSelection("")
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return filter.parse()
+}
+
+func (s *Stream) eraseCountingJobs(ctx context.Context, filter Filter) (int64, error) {
+	e := &erasure{stream: s}
+	_, err := e.result(e.eraseEvents(ctx, filter))
+	if e.jobs == nil {
+		return 0, err
+	}
+	return e.jobs.erased, err
 }
 
 // finishCompanion gives package jobs a moment to catch up after a drain, within the caller's deadline.
 func (c *Consumer) finishCompanion(ctx context.Context) {
-	if c.afterDrain == nil {
+	if c.companion == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	c.afterDrain(ctx)
-}
-
-// startCompanion runs the task that package jobs has attached to the consumer, so that a job table's consumer is an
-// ordinary one for RunAll, Drain and supervisors. The task has no influence on delivery.
-func (c *Consumer) startCompanion(ctx context.Context) (stop func()) {
-	if c.companion == nil {
-		return func() {}
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	running.Go(func() { c.companion(ctx) })
-	return func() {
-		cancel()
-		running.Wait()
-	}
+	c.companion.AfterDrain(ctx)
 }

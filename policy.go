@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -209,9 +210,10 @@ func (c *policyCall) log(ctx context.Context, level slog.Level, message string, 
 
 // runSettings is what a policy needs to know about the consumer or receiver that calls it.
 type runSettings struct {
-	// A consumer sets these two before its handlers start. They stay zero for a receiver.
+	// A consumer sets these three before its handlers start. They stay zero for a receiver.
 	handlerTimeout time.Duration
 	stopping       <-chan struct{}
+	companion      storehook.Companion[Delivery]
 
 	isStrict atomic.Bool // the group had StrictOrder when the run last read it
 	warnings sync.Map    // the type names and messages that have been logged

@@ -21,6 +21,9 @@ import (
 // events that the group has yet to receive for the first time. It returns [ErrInvalid] if the filter is empty, or
 // if one of its lists is empty or contains an empty string. To start over from the beginning, use [Group.Seek].
 //
+// In a group with a [JobTable], a job that has succeeded or was cancelled doesn't run again although its event is
+// redelivered and counted. To run it, use package jobs.
+//
 // Replay works in batches, so it can handle any number of events; see [WithProgress]. If it is interrupted between
 // batches, it returns the number replayed so far and [ErrAmbiguous]. Retrying the call redelivers the events that were
 // already replayed, too.
@@ -109,7 +112,7 @@ func (g *Group) seekPosition(ctx context.Context, to Position) error {
 			return err
 		}
 	}
-	return g.seekAndNote(ctx, after)
+	return g.followSeek(ctx, &info, after, func() error { return g.seekAndNote(ctx, after) })
 }
 
 // seekAndNote moves the group and records the skipped events. It tolerates unreadable progress, because seeking is how
@@ -262,7 +265,11 @@ func (g *Group) continueRepair(ctx context.Context, changed int64, action store.
 
 // sendRepair performs one step, adds its events to changed, and reports the progress.
 func (g *Group) sendRepair(ctx context.Context, changed int64, action store.RepairAction, ranges map[int][]store.Range) (int64, error) {
-	n, err := g.stream.client.store.Repair(ctx, store.RepairRequest{Stream: g.stream.name, Group: g.name, Action: action, Ranges: ranges})
+	var n int64
+	err := g.followRepair(ctx, action, ranges, func() (err error) {
+		n, err = g.stream.client.store.Repair(ctx, store.RepairRequest{Stream: g.stream.name, Group: g.name, Action: action, Ranges: ranges})
+		return err
+	})
 	if err != nil {
 		return changed, err
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/store"
 )
@@ -185,7 +186,8 @@ func checkSameContent(logged, given *Event) error {
 	return nil
 }
 
-// Cancel removes the scheduled event with the given key and name. Pass an empty key if the event has none.
+// Cancel removes the scheduled event with the given key and name. Pass an empty key if the event has none. If the event
+// belongs to a delayed job of package jobs, that job is cancelled too.
 //
 // If Cancel returns true, the event will never be appended. If it returns false, the event was already appended,
 // already cancelled or never scheduled. After [ErrAmbiguous], call Cancel again. If the second call returns false,
@@ -206,6 +208,13 @@ func (s *Stream) CancelTx(ctx context.Context, tx Tx, key, name string) (cancell
 }
 
 func (s *Stream) cancelIn(ctx context.Context, in *backend, key, name string) (bool, error) {
+	if jobtable.IsInserted(s.name, name) && s.checkCall(ctx) == nil && in.findJobPool() != nil {
+		return s.cancelWithJob(ctx, in.findJobTx(), key, name)
+	}
+	return s.unschedule(ctx, in, key, name)
+}
+
+func (s *Stream) unschedule(ctx context.Context, in *backend, key, name string) (bool, error) {
 	if err := cmp.Or(s.checkScheduling(ctx), checkText("key", key, store.MaxKeyBytes), checkName("name", name)); err != nil {
 		return false, err
 	}

@@ -74,6 +74,8 @@ type StreamInfo struct {
 	// RemovedLimits names the limits in Config that somebody has removed, such as "MaxAge". A program without a
 	// Revision cannot restore them.
 	RemovedLimits []string `json:"removed_limits,omitempty"`
+	// JobTables lists the tables in which package jobs keeps this stream's jobs. It is empty if the stream has none.
+	JobTables []JobTable `json:"job_tables,omitempty"`
 	// Events is the number of events in the stream.
 	Events int64 `json:"events"`
 	// First and Last are the sequence numbers of the first and last event in each partition. For an empty
@@ -152,13 +154,16 @@ func (c *StreamConfig) checkLimits() error {
 // Delete removes the stream along with its events and groups, after logging a warning for each group that has
 // consumers. Running consumers and calls to Tail stop with [ErrNotFound], even if you recreate the stream. Appends,
 // however, go to the recreated stream.
+//
+// Delete also removes the stream's jobs from its [JobTable]. If it can't, it erases the events, keeps the stream and
+// returns the reason, so that you can call it again.
 func (s *Stream) Delete(ctx context.Context) error {
 	err := s.checkCall(ctx)
 	if err == nil {
 		err = s.warnOfConsumers(ctx, "deleting a stream that has consumers; they will stop with an error and may recreate it when they restart")
 	}
 	if err == nil {
-		err = s.client.store.DeleteStream(ctx, s.name)
+		err = s.deleteWithJobs(ctx)
 		s.client.partitions.Delete(s.name)
 	}
 	if err == nil {

@@ -108,7 +108,11 @@ func (c *Client) TraceEvent(ctx context.Context, event Event, options *TraceOpti
 		if err := cmp.Or(stream.checkCall(ctx), stream.checkFindable(&event)); err != nil {
 			return nil, err
 		}
-		traced, err := stream.readTraced(ctx, &event)
+		info, err := stream.readInfo(ctx, c.store)
+		if err != nil {
+			return nil, err
+		}
+		traced, err := stream.readTraced(ctx, info, &event)
 		if err != nil {
 			return nil, err
 		}
@@ -283,7 +287,11 @@ func (t *tracer) addStates(ctx context.Context, events []*TracedEvent) error {
 	for i := range infos {
 		info := &infos[i]
 		inStream := byStream[info.Stream]
-		states, err := t.client.Stream(info.Stream).Group(info.Name).readStates(ctx, info, inStream)
+		stream := new(StreamInfo) // if it was created during the trace
+		if at := slices.IndexFunc(t.streams, func(s StreamInfo) bool { return s.Name == info.Stream }); at >= 0 {
+			stream = &t.streams[at]
+		}
+		states, err := t.client.Stream(info.Stream).Group(info.Name).readStates(ctx, stream, info, inStream)
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return err
 		}

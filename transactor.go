@@ -198,7 +198,7 @@ type sqlTransactor[X any] struct {
 }
 
 // Tx implements [Transactor].
-func (t *sqlTransactor[X]) Tx(tx X) Tx { return sqlTx{t.unwrap(tx), t.pool} }
+func (t *sqlTransactor[X]) Tx(tx X) Tx { return sqlTx{t.unwrap(tx)} }
 
 // Run implements [Transactor].
 func (t *sqlTransactor[X]) Run(ctx context.Context, work func(X) error, deliveries ...*Delivery) error {
@@ -283,10 +283,7 @@ type sqlBinder interface {
 }
 
 // sqlTx is a database/sql transaction for any SQL store.
-type sqlTx struct {
-	executor SQLExecutor
-	pool     *sql.DB // for package jobs
-}
+type sqlTx struct{ executor SQLExecutor }
 
 // Bind implements [Tx].
 func (t sqlTx) Bind(s Store) (Store, error) {

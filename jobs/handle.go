@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,7 +8,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/store"
 )
 
 // Handle returns the handler for one type of job, to pass to [rheo.Route]. It is like
@@ -31,9 +32,9 @@ func Handle[X, T any](
 	q := t.queue
 	return jobType.Handle(func(ctx context.Context, d *rheo.Delivery, _ T) error {
 		isOwn := d.Stream == q.stream.Name() && d.Group == q.group.Name()
-		hasRow, isInConsumer := ctx.Value(consumerKey{}).(*atomic.Bool)
+		state, isInConsumer := ctx.Value(callKey{}).(*call)
 		if isInConsumer {
-			hasRow.Store(true)
+			state.hasRow.Store(true)
 		}
 		switch {
 		case !isOwn && isInConsumer:
@@ -52,11 +53,11 @@ func Handle[X, T any](
 type run struct {
 	queue    *queue
 	delivery *rheo.Delivery
-	id       string
-	version  int64 // of the row, since the start
+	row      *jobtable.Row // as the start has left it
+	began    time.Time
 	cancel   context.CancelCauseFunc
-	// keepSaving calls save with the handler's own context, which a policy doesn't pass to OnLastFailure.
-	keepSaving func(status Status, failure error) (Status, error)
+	// keepSaving calls saveUntilEnd with the handler's own context, which a policy doesn't pass to OnLastFailure.
+	keepSaving func(*jobtable.Outcome) (Status, error)
 
 	result        atomic.Pointer[string]
 	hasCompleteTx atomic.Bool // CompleteTx has worked, but its transaction may have rolled back
@@ -73,16 +74,18 @@ type run struct {
 type runKey struct{}
 
 func (q *queue) handleJob(ctx context.Context, d *rheo.Delivery, next rheo.Handler) error {
-	id, version, err := q.startJob(ctx, d)
+	row, err := q.startJob(ctx, d)
 	switch {
 	case err == nil:
-		return q.runJob(ctx, &run{queue: q, delivery: d, id: id, version: version, ended: make(chan struct{})}, next)
+		return q.runJob(ctx, &run{queue: q, delivery: d, row: row, began: time.Now(), ended: make(chan struct{})}, next)
 	case errors.Is(err, errSkipped):
 		return nil
 	case errors.As(err, new(*twinError)):
 		return rheo.Reject(err)
 	case errors.Is(err, errTakenOver):
 		return rheo.Release(rereadDelay)
+	case errors.Is(err, errTwinIsStopping):
+		return rheo.Release(cancelInterval)
 	}
 	// The handler hasn't run, so the table's trouble must not cost the job an attempt.
 	q.warn(ctx, "cannot mark a job as running; trying again", err)
@@ -97,7 +100,7 @@ func (q *queue) runJob(ctx context.Context, r *run, next rheo.Handler) error {
 	workCtx, cancel := context.WithCancelCause(context.WithValue(ctx, runKey{}, r))
 	defer cancel(nil)
 	r.cancel = cancel
-	r.keepSaving = func(status Status, failure error) (Status, error) { return r.saveUntilEnd(ctx, status, failure) }
+	r.keepSaving = func(o *jobtable.Outcome) (Status, error) { return r.saveUntilEnd(ctx, o) }
 	defer q.watchRun(ctx, r)()
 
 	err := next(workCtx, r.delivery)
@@ -118,25 +121,32 @@ func (r *run) saveResult(workCtx context.Context, result error) (Status, error) 
 	isInterrupted := errors.Is(cause, ErrCancelled) || errors.Is(cause, rheo.ErrClosed) || errors.Is(cause, rheo.ErrStaleLease)
 	switch {
 	case r.isIgnored:
-		return r.keepSaving(Cancelled, errIgnored)
+		return r.keepSaving(&jobtable.Outcome{Status: jobtable.Cancelled, Failure: errIgnored.Error()})
 	case r.hasFailed:
 		return r.lastStatus, r.lastErr
 	case result == nil && r.hasCompleteTx.Load() && rheohook.Jobs.IsAckedTx(r.delivery):
 		return Succeeded, nil
 	case result == nil:
-		return r.keepSaving(Succeeded, nil)
-	case isInterrupted, !rheo.IsFailure(result):
-		return r.keepSaving(Queued, nil)
+		return r.keepSaving(&jobtable.Outcome{Status: jobtable.Succeeded})
+	case isInterrupted:
+		return r.keepSaving(&jobtable.Outcome{Status: jobtable.Queued, Interruption: "interrupted: " + cause.Error()})
+	case !rheo.IsFailure(result):
+		return r.keepSaving(&jobtable.Outcome{Status: jobtable.Queued})
+	case isRejection(result) && !rheohook.Jobs.IsStrict(r.delivery): // from outside the policy
+		return r.keepSaving(&jobtable.Outcome{Status: jobtable.Failed, Failure: result.Error()})
 	}
-	return r.keepSaving(Retrying, result)
+	return r.keepSaving(&jobtable.Outcome{Status: jobtable.Retrying, Failure: result.Error()})
 }
 
-var errIgnored = errors.New("the program ignores jobs of this type")
-
-// markIgnored stands in for the handler of a job that has been routed to rheo.Ignore.
-func markIgnored(ctx context.Context, _ *rheo.Delivery) error { //nolint:unparam // it must be a handler
-	ctx.Value(runKey{}).(*run).isIgnored = true
-	return nil
+func isRejection(err error) bool {
+	var asked interface {
+		Outcome() (store.Outcome, time.Duration)
+	}
+	if !errors.As(err, &asked) {
+		return false
+	}
+	outcome, _ := asked.Outcome()
+	return outcome == store.Reject
 }
 
 // saveLastFailure returns an OnLastFailure that marks the job as failed before it calls notify, which may be nil.
@@ -147,7 +157,7 @@ func saveLastFailure(notify func(context.Context, *rheo.Delivery, error) error) 
 		allowed := time.Until(deadline)
 		r.hasFailed = true
 		r.isSaving.Store(true)
-		r.lastStatus, r.lastErr = r.keepSaving(Failed, failure)
+		r.lastStatus, r.lastErr = r.keepSaving(&jobtable.Outcome{Status: jobtable.Failed, Failure: failure.Error()})
 		if notify == nil || r.lastStatus == Succeeded || r.lastStatus == Cancelled || errors.Is(r.lastErr, errTakenOver) {
 			return nil
 		}
@@ -158,20 +168,12 @@ func saveLastFailure(notify func(context.Context, *rheo.Delivery, error) error) 
 }
 
 // SetResult sets the Result of the job whose handler has ctx. It is saved when the handler returns, or by
-// [Table.CompleteTx], so call it before that. NUL bytes and invalid UTF-8 are dropped. On MySQL, which limits the size
-// of a statement, a result is cut off after 4 MiB, with a warning in the log.
+// [Table.CompleteTx], so call it before that. The result may be any bytes, and is stored whole. If the database refuses
+// it, for example because it exceeds MySQL's max_allowed_packet, the job ends without a result, and its Error says why.
 func SetResult(ctx context.Context, result string) {
-	const maxMySQLResult = 4 << 20
-	r, ok := ctx.Value(runKey{}).(*run)
-	if !ok {
-		return
+	if r, ok := ctx.Value(runKey{}).(*run); ok {
+		r.result.Store(&result)
 	}
-	if r.queue != nil && r.queue.db.dialect == mysql && len(result) > maxMySQLResult {
-		r.queue.warn(ctx, "a job's result was cut off", fmt.Errorf("%w: the result of %s has more than 4 MiB; store it elsewhere", rheo.ErrInvalid, r.id))
-		result = result[:maxMySQLResult]
-	}
-	result = cleanText(result)
-	r.result.Store(&result)
 }
 
 // CompleteTx marks the job whose handler has ctx as succeeded, if tx commits. Call it last in a [rheo.InTx] handler, so
@@ -180,33 +182,17 @@ func SetResult(ctx context.Context, result string) {
 //
 // If another run has taken over the job, CompleteTx returns [rheo.ErrStaleLease]. Return that error to roll back.
 func (t *Table[X]) CompleteTx(ctx context.Context, tx X) error {
-	return explainError("complete a job", completeTx(ctx, t.txs.Tx(tx)), rheo.ErrUnavailable)
-}
-
-func completeTx(ctx context.Context, tx rheo.Tx) error {
+	const action = "complete a job"
 	r, ok := ctx.Value(runKey{}).(*run)
 	if !ok {
-		return fmt.Errorf("%w: CompleteTx needs the context of a handler from jobs.Handle", rheo.ErrInvalid)
+		return wrapError(action, fmt.Errorf("%w: CompleteTx needs the context of a handler from jobs.Handle", rheo.ErrInvalid))
 	}
-	inTx, _, err := openTx(tx)
-	if err != nil || r.queue == nil {
-		return err
+	if r.queue == nil {
+		return nil
 	}
-	// The new version doesn't depend on the call, so that a second call in the same transaction succeeds too.
-	c := &change{id: r.id, from: r.version, to: ^r.version, status: Succeeded, result: r.result.Load()}
-	s := session{r.queue.db, inTx}
-	if !s.db.isMariaDB { // there, the statement has the check
-		if err := s.checkTxIsOpen(ctx); err != nil {
-			return err
-		}
+	bound, err := rheohook.Jobs.BindTx(r.queue.stream.Client(), ctx, t.txs.Tx(tx))
+	if err == nil {
+		err = r.completeIn(ctx, bound)
 	}
-	rows, err := s.exec(ctx, "complete", c.listValues()...)
-	if err != nil {
-		return err
-	}
-	if rows == 0 {
-		return cmp.Or(s.checkTxIsOpen(ctx), errTakenOver)
-	}
-	r.hasCompleteTx.Store(true)
-	return nil
+	return wrapError(action, err)
 }

@@ -2,18 +2,15 @@ package jobs
 
 import (
 	"context"
-	"crypto/rand"
-	"fmt"
-	"regexp"
-	"strings"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/consumer/lease"
-	"github.com/rheo-go/rheo/internal/dberr"
 	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/internal/rheohook"
-	"github.com/rheo-go/rheo/store"
 )
 
 const insertAction = "insert a job"
@@ -26,87 +23,116 @@ const insertAction = "insert a job"
 //
 // If the error is [rheo.ErrAmbiguous], the job may have been inserted. Pass the ID to [Table.Get] to find out.
 func (t *Table[X]) Insert(ctx context.Context, event rheo.Event, delay time.Duration) (id string, isNew bool, err error) {
-	// Inside a handler's transaction, the caller would wait for its own lock, which only the transactor explains.
-	if t.queue.db.dialect == sqlite && len(lease.ListOpenTxs(ctx)) == 0 {
-		id, isNew, err = t.queue.insertOnSQLite(ctx, event, delay)
-		return id, isNew && err == nil, explainError(insertAction, err, rheo.ErrUnavailable)
+	q := t.queue
+	request, err := q.prepareInsert(&event, delay)
+	if err != nil {
+		return "", false, wrapError(insertAction, err)
 	}
-	isCommitting := false
-	err = retryContention(ctx, func() error {
-		return t.txs.Run(ctx, func(tx X) (err error) {
-			id, isNew, err = t.queue.insert(ctx, t.txs.Tx(tx), event, delay)
-			isCommitting = err == nil
-			return err
-		})
+	var inserted string
+	err = q.pool.RunTx(ctx, func(ctx context.Context, tx jobtable.Tx) (err error) {
+		inserted, err = q.insert(ctx, tx, request)
+		return err
 	})
-	if err != nil && isCommitting && (ctx.Err() != nil || dberr.IsDisconnected(err)) {
-		err = fmt.Errorf("%w: %w", rheo.ErrAmbiguous, err)
+	if errors.Is(err, rheo.ErrAmbiguous) {
+		return request.id, false, wrapError(insertAction, err)
 	}
-	return id, isNew && err == nil, explainError(insertAction, err, rheo.ErrUnavailable)
+	if err != nil {
+		return "", false, wrapError(insertAction, err)
+	}
+	return inserted, inserted == request.id, nil
 }
 
 // InsertTx is like [Table.Insert], but runs in your transaction, so the job exists if and only if that commits. A
 // duplicate leaves the transaction usable at every isolation level.
 //
 // A unique job locks its key until you commit, so a transaction that inserts its twin has to wait. As with any rows,
-// insert several unique jobs in a fixed order, or two such transactions can deadlock. On MySQL, the transactions that
-// are waiting for a new key can also deadlock if yours rolls back, as with any unique index, so retry them.
+// insert several unique jobs in a fixed order, or two such transactions can deadlock. On MySQL, a unique job briefly uses
+// a second connection of the store's pool. If the pool has none to spare, the job is still inserted correctly, but your
+// transaction can then also deadlock with a running twin, or after another's rollback.
 func (t *Table[X]) InsertTx(ctx context.Context, tx X, event rheo.Event, delay time.Duration) (id string, isNew bool, err error) {
-	id, isNew, err = t.queue.insert(ctx, t.txs.Tx(tx), event, delay)
-	return id, isNew, explainError(insertAction, err, rheo.ErrUnavailable)
-}
-
-func (q *queue) insert(ctx context.Context, tx rheo.Tx, event rheo.Event, delay time.Duration) (id string, isNew bool, err error) {
-	inTx, _, err := openTx(tx)
+	q := t.queue
+	bound, err := rheohook.Jobs.BindTx(q.stream.Client(), ctx, t.txs.Tx(tx))
 	if err != nil {
-		return "", false, err
+		return "", false, wrapError(insertAction, err)
 	}
-	return q.insertIn(ctx, session{q.db, inTx}, tx, event, delay)
+	request, err := q.prepareInsert(&event, delay)
+	if err != nil {
+		return "", false, wrapError(insertAction, err)
+	}
+	id, err = q.insert(ctx, bound, request)
+	return id, id == request.id, wrapError(insertAction, err)
 }
 
-// insertIn needs the same transaction in two forms: s for the row, and tx for the event.
-func (q *queue) insertIn(ctx context.Context, s session, tx rheo.Tx, event rheo.Event, delay time.Duration) (id string, isNew bool, err error) {
+// insertRequest is a job that has been validated.
+type insertRequest struct {
+	id        string
+	event     rheo.Event
+	runAt     time.Time
+	isDelayed bool
+	hasTime   bool // the user has set the event's timestamp
+}
+
+func (q *queue) prepareInsert(event *rheo.Event, delay time.Duration) (*insertRequest, error) {
 	if event.ID != "" {
-		return "", false, errkind.Invalidf("event", "has the ID %q, but Insert chooses its own; "+
+		return nil, errkind.Invalidf("event", "has the ID %q, but Insert chooses its own; "+
 			"to run a job once for each ID, pass the event to the stream's Append or Schedule", event.ID)
 	}
 	now := time.Now()
-	event.ID = q.newEventID(now)
-	checked := event // a scheduled event must keep its zero timestamp
-	if err := rheohook.Jobs.PrepareEvent(q.stream, &checked); err != nil {
-		return "", false, err
+	r := &insertRequest{event: *event, runAt: now.Add(max(delay, 0)), isDelayed: delay > 0, hasTime: !event.Timestamp.IsZero()}
+	r.event.ID = jobtable.NewEventID(q.stream.Name(), now)
+	r.id = jobtable.JobID(q.stream.Name(), r.event.ID)
+	if !r.hasTime {
+		r.event.Timestamp = now
 	}
-	r := q.newRecord(q.jobID(event.ID), &checked, now.Add(max(delay, 0)))
-	id, err = s.insertForUser(ctx, r)
-	if err != nil || id != r.ID {
-		return id, false, err
+	return r, rheohook.Jobs.PrepareEvent(q.stream, &r.event)
+}
+
+// insert returns the ID of the new job or of its twin.
+func (q *queue) insert(ctx context.Context, tx jobtable.Tx, r *insertRequest) (id string, err error) {
+	event := r.event
+	if r.isDelayed && !r.hasTime {
+		event.Timestamp = r.runAt
 	}
-	if delay > 0 {
-		err = q.stream.ScheduleTx(ctx, tx, rheo.ScheduledEvent{Event: event, At: r.RunAt})
-	} else {
-		err = q.stream.AppendTx(ctx, tx, event)
+	addRow := func(stream *jobtable.Stream) (string, error) {
+		return q.table.Insert(ctx, tx, q.table.NewRow(stream, q.group.Name(), r.id, (*match.Event)(&event), r.runAt))
 	}
+	id, err = addRow(q.known.Load())
+	if errors.Is(err, jobtable.ErrStreamChanged) {
+		var stream *jobtable.Stream
+		stream, err = q.followRecreation(ctx, tx)
+		if err == nil {
+			id, err = addRow(stream)
+		}
+	}
+	if err != nil || id != r.id {
+		return id, err
+	}
+	if r.isDelayed && !r.hasTime {
+		event.Timestamp = time.Time{} // the time of the append
+	}
+	if err := publish(ctx, tx, q.stream, &event, r.isDelayed, r.runAt); err != nil {
+		_ = q.table.Remove(ctx, tx, id) // the user may still commit; if this fails too, the transaction can't
+		return "", err
+	}
+	return id, nil
+}
+
+func publish(ctx context.Context, tx jobtable.Tx, stream *rheo.Stream, event *rheo.Event, isDelayed bool, at time.Time) error {
+	if isDelayed {
+		return stream.ScheduleTx(ctx, tx.(rheo.Tx), rheo.ScheduledEvent{Event: *event, At: at})
+	}
+	return stream.AppendTx(ctx, tx.(rheo.Tx), *event)
+}
+
+// followRecreation returns the stream that now has the queue's name, to which an append would go as well.
+func (q *queue) followRecreation(ctx context.Context, tx jobtable.Tx) (*jobtable.Stream, error) {
+	stream, err := tx.FindStream(ctx, q.stream.Name())
 	if err != nil {
-		// The user may still commit. If this fails too, the transaction can't.
-		_, _ = s.exec(ctx, "remove", id)
-		return "", false, err
+		return nil, err
 	}
-	return id, true, nil
-}
-
-// newEventID returns an ID that is also the job's, unless the stream's name is too long for that. It starts with the
-// time, so that new rows lie together in the table's indexes.
-func (q *queue) newEventID(now time.Time) string {
-	id := fmt.Sprintf("%013x%s", now.UnixMicro(), rand.Text()[:13])
-	if len(q.jobID(id)) > store.MaxNameBytes {
-		return id
+	if !slices.Contains(stream.Queues, q.asRecorded()) { // don't remember the stream, because tx may roll back
+		return stream, tx.RecordQueue(ctx, stream.Name, q.asRecorded())
 	}
-	return q.jobID(id)
-}
-
-var insertedID = regexp.MustCompile(`^[0-9a-f]{13}[A-Z2-7]{13}$`)
-
-// isInserted reports whether an event's ID comes from newEventID.
-func (q *queue) isInserted(eventID string) bool {
-	return insertedID.MatchString(strings.TrimPrefix(eventID, q.stream.Name()+"/"))
+	q.known.Store(stream)
+	return stream, nil
 }

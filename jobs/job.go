@@ -3,14 +3,14 @@ package jobs
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/jobtable"
 )
 
 // Status is the stage that a job has reached.
@@ -25,10 +25,6 @@ const (
 	Failed    Status = "failed"    // the event is a dead letter, or is gone
 	Cancelled Status = "cancelled" // cancelled or erased, or appended as a duplicate
 )
-
-var statuses = []Status{Queued, Running, Retrying, Succeeded, Failed, Cancelled}
-
-func (s Status) isFinished() bool { return s == Succeeded || s == Failed || s == Cancelled }
 
 // Job is a row of the table.
 type Job struct {
@@ -49,96 +45,79 @@ type Job struct {
 	RunAt, UpdatedAt time.Time
 }
 
-// record is a job together with the columns that users don't need.
-type record struct {
-	Job
-	group             string
-	metadata          string
-	isUnique          bool
-	isCancelRequested bool
-	version           int64
-	partition         int
-	sequence          int64
-}
-
-const columns = "id, stream, consumer_group, type, job_key, args, metadata, status, attempt, error, result, " +
-	"is_unique, cancel_requested, version, event_partition, event_sequence, run_at, updated_at"
-
-// listValues returns the values of the columns, followed by the unique key.
-func (r *record) listValues() []any {
-	return []any{
-		r.ID, r.Stream, r.group, r.Type, r.Key, r.Args, r.metadata, string(r.Status), r.Attempt, r.Error, r.Result,
-		r.isUnique, r.isCancelRequested, r.version, r.partition, r.sequence, r.RunAt.UnixMicro(), r.UpdatedAt.UnixMicro(),
-		r.heldKey(),
+func newJob(r *jobtable.Row) Job {
+	job := Job{
+		ID: r.ID, Stream: r.Stream, Type: r.Type, Key: r.Key, Args: r.Args, Status: Status(r.Status), Attempt: r.Attempt, Error: r.Error,
+		RunAt: time.UnixMicro(r.RunAt).UTC(), UpdatedAt: time.UnixMicro(r.UpdatedAt).UTC(),
 	}
-}
-
-func (r *record) scan(row storeparts.Row) error {
-	var runAt, updatedAt int64
-	err := row.Scan(&r.ID, &r.Stream, &r.group, &r.Type, &r.Key, &r.Args, &r.metadata, &r.Status, &r.Attempt, &r.Error, &r.Result,
-		&r.isUnique, &r.isCancelRequested, &r.version, &r.partition, &r.sequence, &runAt, &updatedAt)
-	r.RunAt = time.UnixMicro(runAt).UTC()
-	r.UpdatedAt = time.UnixMicro(updatedAt).UTC()
-	return err
-}
-
-// isErased relies on the fact that even an event without a payload has the arguments null.
-func (r *record) isErased() bool { return r.Args == "" }
-
-// newRecord returns the row of a queued job.
-func (q *queue) newRecord(id string, e *rheo.Event, runAt time.Time) *record {
-	job := Job{ID: id, Stream: q.stream.Name(), Type: e.Type, Key: e.Key, Args: string(e.Payload), Status: Queued, RunAt: runAt, UpdatedAt: time.Now()}
-	r := &record{Job: job, group: q.group.Name(), isUnique: e.Metadata[uniqueEntry] != "", version: rand.Int64()}
-	if len(e.Metadata) > 0 {
-		r.metadata = string(rheo.JSON(e.Metadata))
+	if r.Result != nil {
+		job.Result = *r.Result
 	}
-	return r
+	return job
 }
 
-// Get returns a job. If there is none, the error is both [rheo.ErrNotFound] and [sql.ErrNoRows].
+// Get returns a job. If there is none, the error is both [rheo.ErrNotFound] and [sql.ErrNoRows]. For the job's attempts,
+// use [Admin.Get].
 func (t *Table[X]) Get(ctx context.Context, id string) (Job, error) {
-	r, err := t.queue.db.findRecord(ctx, id)
+	r, err := t.queue.findRow(ctx, id, jobtable.Whole)
 	if err == nil && r == nil {
-		err = fmt.Errorf("%w: no job has the ID %.300q: %w", rheo.ErrNotFound, id, sql.ErrNoRows)
+		err = newNotFoundError(id)
 	}
 	if err != nil {
-		return Job{}, explainError("get a job", err, rheo.ErrUnavailable)
+		return Job{}, wrapError("get a job", err)
 	}
-	return r.Job, nil
+	return newJob(r), nil
 }
 
-// findRecord returns nil if there is no such job.
-func (db *database) findRecord(ctx context.Context, id string) (found *record, err error) {
-	if !isText(id) {
-		return found, nil
+func newNotFoundError(id string) error {
+	return fmt.Errorf("%w: no job has the ID %.300q: %w", rheo.ErrNotFound, id, sql.ErrNoRows)
+}
+
+// findRow returns nil unless one of this store's streams has the job, or no stream has claimed it.
+func (q *queue) findRow(ctx context.Context, id string, detail jobtable.Detail) (found *jobtable.Row, err error) {
+	rows, err := q.table.Find(ctx, detail, id)
+	r := rows[id]
+	if r == nil || r.StreamID == q.known.Load().ID || r.StreamID == "" {
+		return r, err
 	}
-	records, err := db.direct().readRecords(ctx, "get", id)
-	if len(records) > 0 {
-		found = records[0]
+	stream, err := q.pool.FindStream(ctx, r.Stream)
+	switch {
+	case errors.Is(err, rheo.ErrNotFound):
+		return found, nil
+	case err != nil:
+		return nil, err
+	case stream.ID == r.StreamID:
+		return r, nil
+	}
+	// Another store has taken the ID, so our job has a suffix.
+	search := jobtable.Search{Sources: []jobtable.Source{{Table: q.table, Stream: stream}}, IDs: []string{id, strings.TrimPrefix(id, r.Stream+"/")}, Detail: detail}
+	own, err := search.First(ctx, 1)
+	if len(own) > 0 {
+		found = own[0]
 	}
 	return found, err
 }
 
-// List returns up to limit jobs that have the status, those with the latest RunAt first.
+// List returns up to limit jobs that have the status, those with the latest RunAt first. To select by anything else, use
+// [Admin.Query].
 func (t *Table[X]) List(ctx context.Context, status Status, limit int) ([]Job, error) {
 	const action = "list jobs"
-	if !slices.Contains(statuses, status) || limit < 0 {
+	if !slices.Contains(jobtable.Statuses, string(status)) || limit < 0 {
 		return nil, fmt.Errorf("rheo: %s: %w: the status is %q and the limit is %d; the status must be one of %q, and the limit not negative",
-			action, rheo.ErrInvalid, status, limit, statuses)
+			action, rheo.ErrInvalid, status, limit, jobtable.Statuses)
 	}
-	records, err := t.queue.db.direct().readRecords(ctx, "list", string(status), limit)
+	sources, err := t.queue.listSources(ctx)
 	if err != nil {
-		return nil, explainError(action, err, rheo.ErrUnavailable)
+		return nil, wrapError(action, err)
 	}
-	jobs := make([]Job, len(records))
-	for i, r := range records {
-		jobs[i] = r.Job
+	search := jobtable.Search{Sources: sources, Statuses: []string{string(status)}, Detail: jobtable.Whole}
+	rows, err := search.First(ctx, limit)
+	if err != nil {
+		return nil, wrapError(action, err)
+	}
+	jobs := make([]Job, len(rows))
+	for i, r := range rows {
+		jobs[i] = newJob(r)
 	}
 	return jobs, nil
 }
-
-// cleanText removes the bytes that PostgreSQL refuses in a text column.
-func cleanText(s string) string { return strings.ToValidUTF8(strings.ReplaceAll(s, "\x00", ""), "") }
-
-// isText reports whether s could be an ID or a key.
-func isText(s string) bool { return s != "" && s == cleanText(s) }

@@ -9,7 +9,8 @@
 //	handler := rheo.Route(jobs.Handle(table, Download, download, rheo.Policy{MaxAttempts: 5}))
 //	err = table.Run(ctx, handler, nil)
 //
-// See docs/guides/job-patterns.md in the repository for a guide.
+// To find jobs, see their attempts, and retry or cancel many of them, use an [Admin]. See docs/guides/job-patterns.md in
+// the repository for a guide.
 //
 // # Guarantees
 //
@@ -17,16 +18,16 @@
 //
 //   - No job is lost. It runs until it has succeeded, failed for good or been cancelled. As with any event, it can run
 //     twice after a crash or a lost lease.
-//   - Once a job has finished, its status agrees with what its handler did, and it runs again only if it has failed and
-//     you redrive or replay it. The result of a handler that has lost its lease may not count.
+//   - Once a job has finished, its status agrees with what its handler did, and it runs again only if you retry it, or if
+//     it has failed and you redrive or replay it. The result of a handler that has lost its lease may not count.
 //   - A unique job never runs beside its twin, except in a handler that has lost its lease.
 //
 // # Jobs whose events are gone
 //
-// A job's event can disappear before the job has finished, if you seek past it, discard it, cancel its scheduled event
-// or erase it without the table, or if retention removes it. The table's consumer looks for such jobs in the background,
-// marks them as [Failed], and so frees their keys. That takes at least ten seconds, and ten more for each older job
-// that has the same status and is healthy. If the event is replayed later, the job runs.
+// A job's event can disappear before the job has finished, if you seek past it or discard it, or if retention removes
+// it. The table's consumer looks for such jobs in the background, marks them as [Failed], and so frees their keys. That
+// takes at least ten seconds, and ten more for every 50 older jobs that have the same status and are healthy. If the
+// event is replayed later, the job runs.
 package jobs
 
 // # Changing the source
@@ -35,12 +36,11 @@ package jobs
 //
 //   - An event is acknowledged only after its row has finished. If the process crashes in between, the redelivery finds
 //     the finished row and does nothing.
-//   - Each start and each save gives the row a new random version, and a save succeeds only if the row still has the
-//     version of its run. A handler that has lost its lease therefore can't overwrite the run that has replaced it.
+//   - Each start gives the row a new random version, and a save succeeds only if the row still has the version of its
+//     run. A handler that has lost its lease therefore can't overwrite the run that has replaced it.
 //
-// Read insert.go, start.go and handle.go first. A twin is another job with the same unique key (unique.go). The SQL is
-// in the sql directory. The table is never migrated, so all statements must work on existing tables. The tests need
-// drivers, and are in internal/tests/jobstest.
+// Read insert.go, start.go and handle.go first. A twin is another job with the same unique key. The rows and their SQL
+// are in internal/jobtable, and the store runs that SQL. The tests need drivers, and are in internal/tests/jobstest.
 
 import (
 	"cmp"
@@ -48,13 +48,16 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
-	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/store"
 )
 
 // Options configures a [Table].
@@ -75,7 +78,8 @@ func (o *Options) tableName() string {
 // Table manages the jobs of one queue, which is a stream with a group. X is your transaction type. Create one with
 // [New]. It is safe for concurrent use.
 //
-// Queues can share a SQL table. Get, List, Cancel, CancelKey and RemoveOld then cover the jobs of all of them.
+// Queues can share a SQL table. Get, List, Cancel, CancelKey and RemoveOld then cover the jobs of all of those
+// that are in the same store.
 type Table[X any] struct {
 	queue *queue
 	txs   rheo.Transactor[X]
@@ -83,68 +87,111 @@ type Table[X any] struct {
 
 // queue is the part of a Table that doesn't depend on the transaction type.
 type queue struct {
-	db      *database
+	pool    jobtable.Pool
+	table   *jobtable.Table
 	group   *rheo.Group
 	stream  *rheo.Stream
 	process string
 	logger  *slog.Logger
 
+	// known is the stream as this process last read it. A statement that adds a row checks that it still exists.
+	known    atomic.Pointer[jobtable.Stream]
 	running  runningJobs
-	warnedAt atomic.Int64 // in Unix seconds
+	warnedAt sync.Map // an *atomic.Int64 in Unix seconds for each message
 }
 
-// New returns the job table for a group, and creates the SQL table if it does not exist. Call it at startup in every
+// New returns the job table for a group, and creates or upgrades the SQL table. Call it at startup in every
 // process that inserts or runs jobs; it is safe for many processes to do so at once. If you create the table with your
 // own migration tool (see [Schema]), New needs no right to create tables.
 //
 // Unless you have chosen an ordering for the group, New changes it to [rheo.OrderingNone], so that jobs with the same
 // key run in parallel.
 //
-// The transactor must be on the store's database, and the table runs its own statements on the transactor's pool. On a
-// store other than pgstore, mysqlstore and sqlitestore, New returns [rheo.ErrUnsupported].
+// New records the table with the stream, so that an erasure, the command line and the dashboard find it. The table is in
+// the store's database and uses the store's connections, and the transactor must be on the same database. On a store
+// other than pgstore, mysqlstore and sqlitestore, New returns [rheo.ErrUnsupported].
 func New[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], options *Options) (*Table[X], error) {
-	q, err := openQueue(ctx, group, txs, options.tableName())
+	const action = "set up the job table"
+	if group == nil || txs == nil {
+		return nil, wrapError(action, fmt.Errorf("%w: New needs a group and a transactor, but one of them is nil; "+
+			"jobs can be kept only on PostgreSQL, MySQL, MariaDB and SQLite", rheo.ErrInvalid))
+	}
+	q, err := openQueue(ctx, group, options.tableName())
+	if err == nil {
+		err = checkTransactor(ctx, group.Stream().Client(), txs)
+	}
 	if err != nil {
-		return nil, explainError("set up the job table", err, rheo.ErrUnavailable)
+		return nil, wrapError(action, err)
 	}
 	return &Table[X]{queue: q, txs: txs}, nil
 }
 
-func openQueue[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], name string) (*queue, error) {
-	if group == nil || txs == nil {
-		return nil, fmt.Errorf("%w: New needs a group and a transactor, but one of them is nil; "+
-			"jobs can be kept only on PostgreSQL, MySQL, MariaDB and SQLite", rheo.ErrInvalid)
-	}
-	var pool pool
-	err := retryContention(ctx, func() error {
-		return txs.Run(ctx, func(tx X) (err error) {
-			// Without events, AppendTx only checks that the store accepts the transaction.
-			if err := group.Stream().AppendTx(ctx, txs.Tx(tx)); err != nil {
-				return err
-			}
-			_, pool, err = openTx(txs.Tx(tx))
-			return err
-		})
-	})
-	if errors.Is(err, rheo.ErrUnsupported) {
-		return nil, fmt.Errorf("%w: jobs need the store pgstore, mysqlstore or sqlitestore, and a transactor on its database "+
-			"from rheo.NewTransactor or the store's NewTransactor", rheo.ErrUnsupported)
-	}
+func openQueue(ctx context.Context, group *rheo.Group, name string) (*queue, error) {
+	client := group.Stream().Client()
+	pool, err := rheohook.Jobs.FindPool(client, ctx)
 	if err != nil {
 		return nil, err
 	}
-	db, err := openDatabase(ctx, pool, name)
-	if err != nil {
-		return nil, err
-	}
-	q := &queue{db: db, group: group, stream: group.Stream()}
-	logger, process := rheohook.Jobs.Describe(q.stream.Client())
+	q := &queue{pool: pool, group: group, stream: group.Stream()}
+	logger, process := rheohook.Jobs.Describe(client)
 	q.logger = logger.With(slog.String("stream", q.stream.Name()), slog.String("group", group.Name()))
 	q.process = process
-	if err := db.ensureTable(ctx); err != nil {
+
+	named, err := jobtable.OpenNamed(pool, name)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := pool.FindStream(ctx, q.stream.Name()); err != nil {
+		return nil, fmt.Errorf("stream %q: %w", q.stream.Name(), err)
+	}
+	if err := named.Ensure(ctx); err != nil {
+		return nil, err
+	}
+	q.table, err = named.Locate(ctx)
+	if err != nil {
+		return nil, err
+	}
+	advice, err := claimRows(ctx, client, pool, q.table, false)
+	if err != nil {
+		return nil, err
+	}
+	for _, text := range advice {
+		logger.WarnContext(ctx, text)
+	}
+	if _, err := q.refreshStream(ctx); err != nil {
 		return nil, err
 	}
 	return q, removeDefaultOrdering(ctx, group)
+}
+
+func checkTransactor[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X]) error {
+	err := txs.Run(ctx, func(tx X) error {
+		_, err := rheohook.Jobs.BindTx(client, ctx, txs.Tx(tx))
+		return err
+	})
+	if err != nil && errkind.Reason(err) == "ambiguous" { // the driver's own error, which has none of Rheo's kinds
+		return fmt.Errorf("%w: the transactor cannot run a transaction: %w", rheo.ErrUnavailable, err)
+	}
+	return err
+}
+
+func (q *queue) asRecorded() jobtable.Queue {
+	return jobtable.Queue{Name: q.table.Name, Group: q.group.Name()}
+}
+
+// refreshStream reads the stream, and makes sure that it records the queue.
+func (q *queue) refreshStream(ctx context.Context) (*jobtable.Stream, error) {
+	err := q.pool.RecordQueue(ctx, q.stream.Name(), q.asRecorded())
+	// A process that only inserts jobs may lack the right. A worker then records the queue.
+	if err != nil && !errors.Is(err, rheo.ErrRefused) {
+		return nil, err
+	}
+	stream, err := q.pool.FindStream(ctx, q.stream.Name())
+	if err != nil {
+		return nil, err
+	}
+	q.known.Store(stream)
+	return stream, nil
 }
 
 // removeDefaultOrdering lets the jobs of one key run in parallel, unless somebody has chosen an ordering.
@@ -163,58 +210,42 @@ func removeDefaultOrdering(ctx context.Context, group *rheo.Group) error {
 // Stream returns the queue's stream, for example to call [rheo.Stream.Repeat] for a periodic job.
 func (t *Table[X]) Stream() *rheo.Stream { return t.queue.stream }
 
-// NewConsumer is like [rheo.NewConsumer] for the table's group. Use it to run several queues with [rheo.RunAll].
-//
-// While the consumer runs, it also finishes the jobs whose handlers don't learn of their end, such as a job that keeps
-// crashing its process or that an operator has given up.
-func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptions) *rheo.Consumer {
-	var marked rheo.Handler // stays nil if handler is, so that the consumer reports the mistake
-	if handler != nil {
-		marked = func(ctx context.Context, d *rheo.Delivery) error {
-			hasRow := new(atomic.Bool)
-			watched, isIgnored := storehook.WatchIgnored(context.WithValue(ctx, consumerKey{}, hasRow))
-			err := handler(watched, d)
-			if err != nil || hasRow.Load() {
-				return err
-			}
-			if isIgnored.Load() {
-				return t.queue.handleJob(ctx, d, markIgnored)
-			}
-			if t.queue.isInserted(d.ID) {
-				t.queue.warn(ctx, "a job has ended without jobs.Handle, so it can't be cancelled and its row is out of date",
-					fmt.Errorf("%w: register the type %q with jobs.Handle", rheo.ErrInvalid, d.Type))
-			}
-			return nil
+// listSources returns the streams of this store that share the table.
+func (q *queue) listSources(ctx context.Context) ([]jobtable.Source, error) {
+	infos, err := q.stream.Client().Streams(store.AllowPending(ctx))
+	var sources []jobtable.Source
+	for i := range infos {
+		stream := describeStream(&infos[i])
+		isInTable := func(other jobtable.Queue) bool { return other.Name == q.table.Name }
+		if stream.Name == q.stream.Name() || slices.ContainsFunc(stream.Queues, isInTable) {
+			sources = append(sources, jobtable.Source{Table: q.table, Stream: stream})
 		}
 	}
-	consumer := rheo.NewConsumer(t.queue.group, marked, options)
-	rheohook.Jobs.SetCompanion(consumer, t.queue.keepReconciling, t.queue.reconcileAfterDrain)
-	return consumer
+	return sources, err
 }
 
-// consumerKey marks the contexts of the handlers that a table's consumer calls. Its value is an *atomic.Bool, which the
-// handlers from Handle set.
-type consumerKey struct{}
-
-// Run runs the table's consumer until ctx is cancelled; see [Table.NewConsumer] and [rheo.Consumer.Run].
-func (t *Table[X]) Run(ctx context.Context, handler rheo.Handler, options *rheo.ConsumerOptions) error {
-	return t.NewConsumer(handler, options).Run(ctx)
-}
-
-// jobID makes an event's ID start with the stream's name, because two queues can have events with the same ID.
-func (q *queue) jobID(eventID string) string {
-	prefix := q.stream.Name() + "/"
-	if strings.HasPrefix(eventID, prefix) {
-		return eventID
+func describeStream(info *rheo.StreamInfo) *jobtable.Stream {
+	stream := &jobtable.Stream{Name: info.Name, ID: info.ID, Partitions: info.Config.Partitions}
+	for _, table := range info.JobTables {
+		stream.Queues = append(stream.Queues, jobtable.Queue(table))
 	}
-	return prefix + eventID
+	return stream
 }
 
-// warn logs at most once a minute, because an outage makes every job fail in the same way.
+// warn logs each message at most once a minute, because an outage makes every job fail in the same way.
 func (q *queue) warn(ctx context.Context, message string, err error) {
+	found, _ := q.warnedAt.LoadOrStore(message, new(atomic.Int64))
+	warnedAt := found.(*atomic.Int64)
 	now := time.Now().Unix()
-	last := q.warnedAt.Load()
-	if ctx.Err() == nil && now-last >= 60 && q.warnedAt.CompareAndSwap(last, now) {
-		q.logger.LogAttrs(ctx, slog.LevelWarn, message, slog.String("table", q.db.name), slog.Any("error", err))
+	last := warnedAt.Load()
+	if ctx.Err() == nil && now-last >= 60 && warnedAt.CompareAndSwap(last, now) {
+		q.logger.LogAttrs(ctx, slog.LevelWarn, message, slog.String("table", q.table.Name), slog.Any("error", err))
 	}
+}
+
+func wrapError(action string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("rheo: %s: %w", action, err)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/errkind"
 )
 
@@ -15,30 +14,27 @@ import (
 // can take many short drains. Once a job's row is gone, nothing says that it has finished, so a replay or redrive of
 // its event runs it again. Choose an age above the stream's MaxAge to rule out a replay.
 func (t *Table[X]) RemoveOld(ctx context.Context, age time.Duration) (int64, error) {
-	removed, err := t.queue.db.removeOld(ctx, age)
-	return removed, explainError("remove old jobs", err, rheo.ErrAmbiguous)
+	removed, err := t.queue.removeOld(ctx, age)
+	return removed, wrapError("remove old jobs", err)
 }
 
-func (db *database) removeOld(ctx context.Context, age time.Duration) (removed int64, err error) {
+func (q *queue) removeOld(ctx context.Context, age time.Duration) (removed int64, err error) {
 	if age < 0 {
 		return 0, errkind.Invalidf("age", "is %v, must not be negative", age)
 	}
-	before := time.Now().Add(-age).UnixMicro()
-	if err := db.removeFreeKeys(ctx); err != nil { // first, so that no key names a missing job
+	before := time.Now().Add(-age)
+	sources, err := q.listSources(ctx)
+	if err != nil {
 		return 0, err
 	}
-	for _, status := range []Status{Succeeded, Failed, Cancelled} {
-		for hasMore := true; hasMore; {
-			ids, err := db.direct().readStrings(ctx, "list_old", string(status), before, listSize)
-			if err != nil {
-				return removed, err
-			}
-			rows, err := db.updateList(ctx, "remove_old", ids, before)
-			removed += rows
-			if err != nil {
-				return removed, err
-			}
-			hasMore = len(ids) == listSize
+	if err := q.table.RemoveFreeKeys(ctx); err != nil {
+		return 0, err
+	}
+	for _, source := range sources {
+		n, err := q.table.RemoveOld(ctx, source.Stream.ID, before)
+		removed += n
+		if err != nil {
+			return removed, err
 		}
 	}
 	return removed, nil

@@ -3,9 +3,9 @@ package jobs
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
@@ -13,83 +13,127 @@ const (
 	// maxCallTime ends a call to a server that has vanished without closing the connection.
 	maxCallTime = 30 * time.Second
 	// saveGrace is how long a run keeps trying to save after a shutdown, a timeout or the loss of its lease.
-	saveGrace     = 5 * time.Second
-	maxErrorBytes = 8 << 10
+	saveGrace = 5 * time.Second
 )
 
 var saveBackoff = timing.Backoff{Min: 20 * time.Millisecond, Max: 500 * time.Millisecond}
 
-// change gives a job a new status, if its row still has the version from.
-type change struct {
-	id              string
-	from, to        int64
-	status          Status
-	failure, result *string // nil keeps what the row has
-}
-
-func (c *change) listValues() []any {
-	overridesCancel := c.status == Succeeded || c.status == Cancelled
-	return []any{c.id, c.from, c.to, string(c.status), c.failure, c.result, overridesCancel, c.status.isFinished(), time.Now().UnixMicro()}
-}
-
-func (c *change) setFailure(text string) {
-	text = cleanText(text[:min(len(text), maxErrorBytes)])
-	c.failure = &text
-}
-
-// save also refuses the change if somebody has asked to cancel the job, unless the job has succeeded or is cancelled.
-func (db *database) save(ctx context.Context, c *change) (isSaved bool, err error) {
-	return db.update(ctx, "save", c.listValues()...)
+// completeOutcome adds what the run knows.
+func (r *run) completeOutcome(o *jobtable.Outcome) {
+	o.Version = r.row.Version
+	o.Duration = time.Since(r.began)
+	o.Result = r.result.Load()
 }
 
 // saveUntilEnd saves the run's outcome, and returns the status that the job has afterwards. It keeps trying for as
 // long as the handler's context lasts, because giving up would run the job again.
-func (r *run) saveUntilEnd(ctx context.Context, status Status, failure error) (Status, error) {
+//
+// A database can refuse a result in many ways, some of which look like an outage. The result is to blame if its save
+// keeps failing although other writes to the same row succeed.
+func (r *run) saveUntilEnd(ctx context.Context, o *jobtable.Outcome) (Status, error) {
+	const maxRefusals = 3
 	defer pauseTimeout(r.delivery)()
 	saving, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(saveGrace, cancel) })
 	defer stop()
 
-	c := &change{id: r.id, from: r.version, to: rand.Int64(), status: status, result: r.result.Load()}
-	if failure != nil {
-		c.setFailure(failure.Error())
+	r.completeOutcome(o)
+	if r.saveWithOthers(saving, o) {
+		return Status(o.Status), nil
 	}
-	if r.queue.db.saveWithOthers(saving, c) {
-		return status, nil
-	}
+	refusals := 0
+	isWritable := false
 	for failures := 1; ; failures++ {
-		saved, err := r.queue.db.saveOrCancel(saving, c)
+		saved, err := r.editRow(saving, func(row *jobtable.Row) bool { return row.End(o) })
 		if err == nil || errors.Is(err, errTakenOver) || saving.Err() != nil {
 			return saved, err
 		}
+		if isWritable {
+			refusals++
+		}
+		isWritable = false
+		if refusals == maxRefusals && hasResult(o) {
+			r.dropResult(saving, o, err)
+			continue
+		}
 		r.queue.warn(saving, "cannot save a job; trying again", err)
 		timing.WaitUnlessEnded(saveBackoff.Delay(failures), saving.Done())
+		if hasResult(o) {
+			_, err = r.editRow(saving, func(row *jobtable.Row) bool { return row.Version == o.Version })
+			isWritable = err == nil
+		}
 	}
 }
 
-// saveOrCancel turns the change into a cancellation if somebody has asked for one.
-func (db *database) saveOrCancel(ctx context.Context, c *change) (Status, error) {
+func hasResult(o *jobtable.Outcome) bool { return o.Result != nil && *o.Result != "" }
+
+// saveWithOthers reports whether the outcome is known to be saved, which it is unless something has happened to the row.
+func (r *run) saveWithOthers(ctx context.Context, o *jobtable.Outcome) bool {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
-	isSaved, err := db.save(ctx, c)
-	if err != nil {
-		return "", err
+	row := *r.row
+	if row.IsCancelRequested || !row.End(o) {
+		return false
 	}
-	if isSaved {
-		return c.status, nil
-	}
-	r, err := db.findRecord(ctx, c.id)
+	isSwapped, _ := r.queue.table.TrySwap(ctx, r.row, &row) // the caller tries again on its own
+	return isSwapped
+}
+
+// editRow returns the job's status afterwards, or errTakenOver if the job depends on another run.
+func (r *run) editRow(ctx context.Context, edit jobtable.Edit) (Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
+	defer cancel()
+	row, _, err := r.queue.table.EditLocked(ctx, r.row.StreamID, r.row.ID, edit)
 	switch {
 	case err != nil:
 		return "", err
-	case r == nil:
+	case row == nil, row.Version != r.row.Version && !isOver(row):
 		return "", errTakenOver
-	case r.isCancelRequested && (r.version == c.from || r.version == c.to) && c.status != Cancelled:
-		c.status = Cancelled
-		return db.saveOrCancel(ctx, c)
-	case r.version == c.to, r.Status == Succeeded, r.Status == Cancelled: // such as by the handler's own transaction
-		return r.Status, nil
 	}
-	return "", errTakenOver
+	return Status(row.Status), nil
+}
+
+func (r *run) dropResult(ctx context.Context, o *jobtable.Outcome, refusal error) {
+	r.queue.warn(ctx, "the database has refused a job's result, so the job ends without it", refusal)
+	o.Result = new(string)
+	if o.Failure != "" {
+		o.Failure += "; "
+	}
+	o.Failure += "the database has refused the result: " + refusal.Error()
+}
+
+// completeIn saves a success in the handler's transaction.
+func (r *run) completeIn(ctx context.Context, tx jobtable.Tx) (err error) {
+	o := &jobtable.Outcome{Status: jobtable.Succeeded}
+	r.completeOutcome(o)
+	end := func() error { return r.endIn(ctx, tx, o) }
+	if hasResult(o) {
+		err = r.queue.table.WithSavepoint(ctx, tx, end)
+	} else {
+		err = end()
+	}
+	if hasResult(o) && jobtable.IsRefusal(err) {
+		r.dropResult(ctx, o, err)
+		err = end()
+	}
+	if err == nil {
+		r.hasCompleteTx.Store(true)
+	}
+	return err
+}
+
+func (r *run) endIn(ctx context.Context, tx jobtable.Tx, o *jobtable.Outcome) error {
+	table := r.queue.table
+	row := *r.row
+	row.End(o)
+	isSwapped, _, err := table.SwapInTx(ctx, tx, r.row, &row)
+	if err != nil || isSwapped {
+		return err
+	}
+	_, isEdited, err := table.EditInTx(ctx, tx, row.StreamID, row.ID, func(row *jobtable.Row) bool { return row.End(o) })
+	if err == nil && !isEdited {
+		return errTakenOver
+	}
+	return err
 }

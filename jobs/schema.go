@@ -2,18 +2,15 @@ package jobs
 
 import (
 	"context"
-	"embed"
+	"errors"
 	"fmt"
-	"regexp"
-	"strings"
+	"maps"
+	"slices"
 
-	"github.com/rheo-go/rheo/internal/dberr"
-	"github.com/rheo-go/rheo/internal/errkind"
-	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/internal/rheohook"
 )
-
-//go:embed sql/table_*.sql
-var tableFiles embed.FS
 
 // Schema returns the SQL script that creates the table, for your migration tool. The database is "postgres", "mysql"
 // (also for MariaDB) or "sqlite". Pass the same options as to [New].
@@ -21,83 +18,141 @@ var tableFiles embed.FS
 // On MySQL, the script also creates a small table for unique jobs, whose name ends with "_keys". Your service needs the
 // SELECT, INSERT, UPDATE and DELETE privileges on both.
 func Schema(database string, options *Options) (string, error) {
-	names, err := parseName(dialect(database), options.tableName())
+	script, err := jobtable.CreateScript(jobtable.Dialect(database), options.tableName())
+	return script, wrapError("print the job table's schema", err)
+}
+
+// UpgradeScript is like [Schema], but returns the script that upgrades a table from an earlier version of Rheo. You need
+// it only if neither [New] nor [Admin.Migrate] may alter tables. Afterwards, either of them gives the rows to their streams.
+func UpgradeScript(database string, options *Options) (string, error) {
+	script, err := jobtable.UpgradeScript(jobtable.Dialect(database), options.tableName())
+	return script, wrapError("print the job table's upgrade", err)
+}
+
+// Migrated is what [Admin.Migrate] has done to one table.
+type Migrated struct {
+	Table string
+	// WasUpgraded is false if the table was up to date.
+	WasUpgraded bool
+	// Advice says what to do about rows that may belong to another store. Each entry ends with a SQL statement.
+	Advice []string
+}
+
+// Migrate does for existing job tables what [New] does for its own: it upgrades them, gives their rows to their streams,
+// and records them with those streams. It finds the tables in the store's schema, and those in other schemas that have
+// jobs of its streams. Pass the names of any others. On a store without SQL, it does nothing.
+func (a *Admin) Migrate(ctx context.Context, tables ...string) ([]Migrated, error) {
+	migrated, err := a.migrate(ctx, tables)
+	return migrated, wrapError("migrate the job tables", err)
+}
+
+func (a *Admin) migrate(ctx context.Context, names []string) (migrated []Migrated, err error) {
+	pool, err := rheohook.Jobs.FindPool(a.client, ctx)
+	if errors.Is(err, rheo.ErrUnsupported) && len(names) == 0 {
+		return nil, nil
+	}
 	if err != nil {
-		return "", fmt.Errorf("rheo: print the job table's schema: %w", err)
+		return nil, err
 	}
-	return renderSchema(dialect(database), names), nil
+	tables, err := a.listTablesToMigrate(ctx, pool, names)
+	if err != nil {
+		return nil, err
+	}
+	for _, table := range tables {
+		result := Migrated{Table: table.Name}
+		result.WasUpgraded, err = table.Upgrade(ctx)
+		if err == nil {
+			result.Advice, err = claimRows(ctx, a.client, pool, table, true)
+		}
+		if err != nil {
+			return migrated, err
+		}
+		migrated = append(migrated, result)
+	}
+	return migrated, nil
 }
 
-func renderSchema(d dialect, names *strings.Replacer) string {
-	script, _ := tableFiles.ReadFile("sql/table_" + string(d) + ".sql") // parseName has checked the dialect
-	return names.Replace(string(script))
-}
-
-// tableName leaves room for the suffixes of the indexes, because PostgreSQL cuts names to 63 bytes.
-var tableName = regexp.MustCompile(`^(?:([\w-]{1,63})\.)?(\w{1,48})$`)
-
-// parseName returns the replacements for the placeholders in the sql directory.
-func parseName(d dialect, name string) (*strings.Replacer, error) {
-	if d != postgres && d != mysql && d != sqlite {
-		return nil, errkind.Invalidf("database", `is %q, must be "postgres", "mysql" or "sqlite"`, string(d))
+func (a *Admin) listTablesToMigrate(ctx context.Context, pool jobtable.Pool, names []string) ([]*jobtable.Table, error) {
+	found, err := jobtable.ListAll(ctx, pool)
+	if err != nil || len(found)+len(names) == 0 {
+		return nil, err
 	}
-	parts := tableName.FindStringSubmatch(name)
-	if len(parts) < 3 || d == sqlite && parts[1] != "" {
-		return nil, errkind.Invalidf("the table's name", "is %q, must be at most 48 letters, digits and underscores, "+
-			"which may follow a schema and a dot except on SQLite", name)
+	streams, err := a.client.Streams(ctx)
+	if err != nil {
+		return nil, err
 	}
-	quote := `"`
-	hint := ""
-	if d == mysql {
-		quote = "`"
-		hint = " FORCE INDEX (PRIMARY)"
-	}
-	prefix := quote
-	if parts[1] != "" {
-		prefix = quote + parts[1] + quote + "." + quote
-	}
-	table := prefix + parts[2] + quote
-	return strings.NewReplacer(
-		"{table}", table, "{by_id}", table+hint, "{keys}", prefix+parts[2]+"_keys"+quote, "{name}", parts[2],
-		"{columns}", columns, "{finished}", "'succeeded', 'failed', 'cancelled'",
-	), nil
-}
-
-// ensureTable looks before it creates anything, because even CREATE IF NOT EXISTS needs privileges and takes locks.
-func (db *database) ensureTable(ctx context.Context) error {
-	probe := func() error {
-		return db.direct().query(ctx, "probe", nil, func(storeparts.Row) error { return nil })
-	}
-	err := probe()
-	if err == nil || ctx.Err() != nil || dberr.IsDisconnected(err) {
-		return err
-	}
-	createErr := db.createTable(ctx)
-	err = probe() // on PostgreSQL, creating fails if another process has just done it
-	if err == nil || dberr.IsDisconnected(err) {
-		return err
-	}
-	if createErr != nil {
-		err = fmt.Errorf("%w; creating it: %w", err, createErr)
-	}
-	return fmt.Errorf("cannot use the table %s: %w; if it is missing, create it with the SQL from jobs.Schema and grant access to it; "+
-		"if it has other columns, choose another Options.Table, and see the changelog if it comes from a copy of jobs.go", db.name, err)
-}
-
-// createTable never leaves a table without its indexes. PostgreSQL runs a script as one transaction, the writer does
-// the same on SQLite, and on MySQL the indexes are part of their table.
-func (db *database) createTable(ctx context.Context) error {
-	script := strings.TrimSpace(comment.ReplaceAllString(renderSchema(db.dialect, db.names), ""))
-	statements := []string{script}
-	if db.dialect != postgres {
-		statements = strings.Split(strings.TrimSuffix(script, ";"), ";")
-	}
-	return db.write(ctx, func(ctx context.Context, s session) error {
-		for _, statement := range statements {
-			if _, err := s.querier.Exec(ctx, statement, nil); err != nil {
-				return err
+	var tables []*jobtable.Table
+	for _, table := range found {
+		isOurs := table.IsHome()
+		for i := 0; i < len(streams) && !isOurs; i++ {
+			isOurs, err = table.HasUnclaimed(ctx, streams[i].Name)
+			if err != nil && !jobtable.IsRefusal(err) {
+				return nil, err
 			}
 		}
-		return nil
-	})
+		if isOurs {
+			tables = append(tables, table)
+		}
+	}
+	for _, name := range names {
+		table, err := jobtable.OpenNamed(pool, name)
+		if err == nil {
+			table, err = table.Locate(ctx)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !slices.ContainsFunc(tables, func(t *jobtable.Table) bool { return t.Name == table.Name }) {
+			tables = append(tables, table)
+		}
+	}
+	return tables, nil
+}
+
+// claimRows gives a table's unclaimed rows to the store's streams, and returns advice on those that remain. A stream
+// records the table only afterwards, so unless isThorough is true, one that records it needs no second look.
+func claimRows(ctx context.Context, client *rheo.Client, pool jobtable.Pool, table *jobtable.Table, isThorough bool) (advice []string, err error) {
+	groups, err := table.ListUnclaimed(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(groups)) {
+		stream, err := pool.FindStream(ctx, name)
+		if errors.Is(err, rheo.ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		if isThorough || !slices.ContainsFunc(stream.Queues, func(q jobtable.Queue) bool { return q.Name == table.Name }) {
+			err = table.Claim(ctx, stream, func(rows []*jobtable.Row) ([]*jobtable.Row, error) { return findLogged(ctx, client, stream, rows) })
+			for i := 0; i < len(groups[name]) && err == nil; i++ {
+				err = pool.RecordQueue(ctx, name, jobtable.Queue{Name: table.Name, Group: groups[name][i]})
+			}
+			if err != nil {
+				return nil, fmt.Errorf("cannot give the rows of %s to the stream %q: %w; run rheo migrate", table.Name, name, err)
+			}
+		}
+		hasUnclaimed, err := table.HasUnclaimed(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if hasUnclaimed {
+			advice = append(advice, table.AdviseOnUnclaimed(stream))
+		}
+	}
+	return advice, nil
+}
+
+// findLogged returns those of the rows whose events the stream has.
+func findLogged(ctx context.Context, client *rheo.Client, stream *jobtable.Stream, rows []*jobtable.Row) ([]*jobtable.Row, error) {
+	events, err := rheohook.Jobs.FindEvents(client.Stream(stream.Name), ctx, stream.Partitions, rows)
+	return slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return events[r] == nil || !isEventOf(r, events[r]) }), err
+}
+
+// isEventOf checks an event that has the row's ID and key. Another store may have such an event too, unless Insert chose
+// the ID.
+func isEventOf(r *jobtable.Row, e *rheo.Event) bool {
+	isAtPosition := r.Partition == e.Partition && r.Sequence == e.Sequence && r.RunAt == e.Timestamp.UnixMicro()
+	return jobtable.IsInserted(r.Stream, r.ID) || r.Sequence == 0 || isAtPosition
 }

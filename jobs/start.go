@@ -8,123 +8,175 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/internal/rheohook"
 )
 
-// Before a handler runs, its job's row must say so. For an inserted job that is waiting, one statement does that. In
-// every other case we read the row and decide: the event may have no row yet, its job may have finished, or another run
-// may have it.
+// Before a handler runs, its job's row must say so. For the first delivery of an inserted job, the event tells us what
+// the row looks like, so one statement does that. In every other case we read the row and decide: the event may have no
+// row yet, its job may have finished, or another run may have it.
 
 var (
-	errTakenOver = fmt.Errorf("%w: another run has changed the job", rheo.ErrStaleLease)
-	errSkipped   = errors.New("the job has finished") // its event only needs to be acknowledged
+	errTakenOver      = fmt.Errorf("%w: another run has changed the job", rheo.ErrStaleLease)
+	errSkipped        = errors.New("the job has finished") // its event only needs to be acknowledged
+	errTwinIsStopping = errors.New("a cancelled twin is still running")
 )
 
-// startJob marks the delivery's job as running, and returns its ID and version.
-func (q *queue) startJob(ctx context.Context, d *rheo.Delivery) (id string, version int64, err error) {
+// starter starts the job of one delivery.
+type starter struct {
+	*queue
+	delivery *rheo.Delivery
+	event    *match.Event
+	owner    *jobtable.Stream
+	version  int64
+}
+
+// startJob marks the delivery's job as running, and returns its row.
+func (q *queue) startJob(ctx context.Context, d *rheo.Delivery) (row *jobtable.Row, err error) {
 	defer pauseTimeout(d)()
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
-	id = q.jobID(d.ID)
-	version = rand.Int64()
-	q.running.awaitSave(ctx, id)
-	if id == d.ID {
-		isStarted, err := q.db.startWaiting(ctx, d, version)
-		if err != nil || isStarted {
-			return id, version, err
+	s := &starter{queue: q, delivery: d, event: (*match.Event)(&d.Event), owner: q.known.Load(), version: rand.Int64()}
+	if state, ok := ctx.Value(callKey{}).(*call); ok {
+		s.owner, err = state.consumer.findStream(ctx)
+		if err != nil {
+			return nil, err
 		}
 	}
-	id, r, err := q.findRecordOf(ctx, &d.Event)
-	switch {
-	case err != nil:
-	case r == nil:
-		err = q.addRunning(ctx, d, id, version)
-	case r.version == version: // the first statement has worked, but its reply was lost
-	default:
-		err = q.takeOver(ctx, d, r, version)
+	id := jobtable.JobID(s.owner.Name, d.ID)
+	q.running.awaitSave(ctx, id)
+	if jobtable.IsInserted(s.owner.Name, d.ID) && d.Attempt == 1 && d.Progress == "" {
+		row, err = s.startInserted(ctx, id)
+		if row != nil || err != nil {
+			return row, err
+		}
 	}
-	return id, version, err
+	return s.readAndStart(ctx)
 }
 
-// findRecordOf returns the ID of a logged event's job, and its row or nil. The usual ID may be taken by another group
-// or another event, because a stream can have an ID in several partitions, and accepts it again after retention.
-func (q *queue) findRecordOf(ctx context.Context, e *rheo.Event) (id string, r *record, err error) {
-	id = q.jobID(e.ID)
-	r, err = q.db.findRecord(ctx, id)
-	if err != nil || r == nil {
-		return id, nil, err
+// startInserted returns nil unless it is known to have started the job.
+func (s *starter) startInserted(ctx context.Context, id string) (started *jobtable.Row, err error) {
+	inserted := s.table.NewRow(s.owner, s.group.Name(), id, s.event, time.Time{})
+	isTwinStopping, err := s.table.HasStoppingTwin(ctx, inserted)
+	if err != nil || isTwinStopping {
+		return nil, err
 	}
-	isSameEvent := r.partition == e.Partition && r.sequence == e.Sequence || r.sequence == 0 && (r.Key == e.Key || r.isErased())
-	if isSameEvent && r.Stream == q.stream.Name() && r.group == q.group.Name() {
-		return id, r, nil
+	row := s.newRun(inserted)
+	isSwapped, _ := s.table.TrySwap(ctx, inserted, row) // reading the row shows what has happened
+	if isSwapped {
+		started = row
 	}
-	id = fmt.Sprintf("%s#%s/%d/%d", id, q.group.Name(), e.Partition, e.Sequence)
-	r, err = q.db.findRecord(ctx, id)
-	return id, r, err
+	return started, nil
+}
+
+func (s *starter) newRun(old *jobtable.Row) *jobtable.Row {
+	row := *old
+	row.Start(s.event, s.version, s.delivery.Attempt, s.process)
+	return &row
+}
+
+func (s *starter) readAndStart(ctx context.Context) (*jobtable.Row, error) {
+	slots, err := s.table.FindSlots(ctx, s.owner, s.group.Name(), []*match.Event{s.event})
+	switch {
+	case err != nil:
+		return nil, err
+	case slots[0].Row == nil:
+		return s.addRunning(ctx, slots[0].ID)
+	case slots[0].Row.Version == s.version: // the first statement has worked, but its reply was lost
+		return slots[0].Row, nil
+	}
+	return s.takeOver(ctx, slots[0].Row)
 }
 
 // addRunning gives a row to an event from Append, Schedule or Repeat.
-func (q *queue) addRunning(ctx context.Context, d *rheo.Delivery, id string, version int64) error {
-	r := q.newRecord(id, &d.Event, d.Timestamp)
-	r.Status = Running
-	r.Attempt = d.Attempt
-	r.version = version
-	r.partition = d.Partition
-	r.sequence = d.Sequence
-	isAdded, err := q.db.addRecord(ctx, r)
+func (s *starter) addRunning(ctx context.Context, id string) (*jobtable.Row, error) {
+	queued := s.table.NewRow(s.owner, s.group.Name(), id, s.event, s.delivery.Timestamp)
+	if queued.IsUnique {
+		return s.addUnique(ctx, queued)
+	}
+	row := s.newRun(queued)
+	isAdded, _, err := s.table.Add(ctx, row)
+	if err == nil && !isAdded {
+		err = errTakenOver
+	}
+	return row, err
+}
+
+// addUnique takes the key before it starts the job, because only then can it tell whether a cancelled twin is running.
+// If a twin holds the key, the job is cancelled, so that the duplicate leaves a trace.
+func (s *starter) addUnique(ctx context.Context, row *jobtable.Row) (*jobtable.Row, error) {
+	row.Locate(s.event)
+	row.Attempt = s.delivery.Attempt
+	isAdded, twin, err := s.table.Add(ctx, row)
+	if err == nil && twin != "" {
+		row.Skip(describeTwin(twin))
+		isAdded, _, err = s.table.Add(ctx, row)
+	}
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case !isAdded:
-		return errTakenOver
-	case r.Status == Cancelled:
-		return errSkipped
+		return nil, errTakenOver
 	}
-	return nil
+	return s.takeOver(ctx, row)
+}
+
+// isOver reports whether a job's event needs no more than an acknowledgement.
+func isOver(r *jobtable.Row) bool {
+	return r.Status == jobtable.Succeeded || r.Status == jobtable.Cancelled && !r.IsCancelRequested
 }
 
 // takeOver starts a job whose row the caller has just read.
-func (q *queue) takeOver(ctx context.Context, d *rheo.Delivery, r *record, version int64) error {
-	if r.Status == Succeeded || r.Status == Cancelled && !r.isCancelRequested {
-		return errSkipped
+func (s *starter) takeOver(ctx context.Context, old *jobtable.Row) (_ *jobtable.Row, err error) {
+	if isOver(old) {
+		return nil, errSkipped
 	}
-	if r.Status == Running || r.Status == Failed {
-		if err := q.checkLease(ctx, d); err != nil {
-			return err
+	if old.Status == jobtable.Running || old.Status == jobtable.Failed {
+		if err := s.checkLease(ctx); err != nil {
+			return nil, err
 		}
 	}
-	if r.isCancelRequested {
-		return q.skipJob(ctx, r, nil)
+	if old.IsCancelRequested || old.IsErased {
+		return nil, s.skipJob(ctx, old, "")
 	}
-	needsKey := r.isUnique && r.Status == Failed // it was redriven
-	write := q.db.write
-	if needsKey {
-		write = q.db.writeLocking
+	if old.IsUnique && old.UniqueKey == "" {
+		old, err = s.takeKey(ctx, old)
+		if err != nil {
+			return nil, err
+		}
 	}
-	r.Status = Running
-	var twin string
-	var rows int64
-	err := write(ctx, func(ctx context.Context, s session) (err error) {
-		if needsKey {
-			twin, err = s.takeKey(ctx, r)
-		}
-		if err == nil && twin == "" {
-			rows, err = s.exec(ctx, "take_over", r.ID, version, d.Attempt, d.Partition, d.Sequence, time.Now().UnixMicro(), r.heldKey(), r.version)
-		}
-		return err
-	})
+	isTwinStopping, err := s.table.HasStoppingTwin(ctx, old)
+	if err != nil {
+		return nil, err
+	}
+	if isTwinStopping {
+		return nil, errTwinIsStopping
+	}
+	row := s.newRun(old)
+	isSwapped, _, err := s.table.Swap(ctx, old, row)
+	if err == nil && !isSwapped {
+		err = errTakenOver
+	}
+	return row, err
+}
+
+// takeKey returns the row of a unique job that had failed, once it has its key again.
+func (s *starter) takeKey(ctx context.Context, old *jobtable.Row) (*jobtable.Row, error) {
+	row := *old
+	row.WaitWithKey()
+	isSwapped, twin, err := s.table.Swap(ctx, old, &row)
 	switch {
 	case err != nil:
-		return err
-	case twin != "" && rheohook.Jobs.IsStrict(d): // a rejected event would block the twin behind it forever
-		reason := describeTwin(twin)
-		return q.skipJob(ctx, r, &reason)
+		return nil, err
+	case twin != "" && rheohook.Jobs.IsStrict(s.delivery): // a rejected event would block the twin behind it forever
+		return nil, s.skipJob(ctx, old, describeTwin(twin))
 	case twin != "":
-		return &twinError{twin}
-	case rows == 0:
-		return errTakenOver
+		return nil, &twinError{twin}
+	case !isSwapped:
+		return nil, errTakenOver
 	}
-	return nil
+	return &row, nil
 }
 
 // twinError keeps a redriven job from running beside a newer one.
@@ -135,22 +187,25 @@ func (e *twinError) Error() string {
 }
 
 // skipJob marks a job as cancelled, with no event left to come, and returns errSkipped if that has worked.
-func (q *queue) skipJob(ctx context.Context, r *record, reason *string) error {
-	isSaved, err := q.db.save(ctx, &change{id: r.ID, from: r.version, to: rand.Int64(), status: Cancelled, failure: reason})
+func (s *starter) skipJob(ctx context.Context, old *jobtable.Row, reason string) error {
+	row := *old
+	row.Locate(s.event)
+	row.Skip(reason)
+	isSwapped, _, err := s.table.Swap(ctx, old, &row)
 	switch {
 	case err != nil:
 		return err
-	case !isSaved:
+	case !isSwapped:
 		return errTakenOver
 	}
 	return errSkipped
 }
 
 // checkLease keeps a process that stalled after its fetch from taking the row away from the run that has replaced it.
-// If the lease is lost after this check, the row's version decides the race.
-func (q *queue) checkLease(ctx context.Context, d *rheo.Delivery) error {
-	state, err := q.group.StateOf(ctx, d.Event)
-	if err == nil && (state.State != rheo.StateInFlight || state.Consumer != q.process) {
+// If the lease is lost after this check, the row's revision decides the race.
+func (s *starter) checkLease(ctx context.Context) error {
+	holdsLease, err := rheohook.Jobs.HoldsLease(s.group, ctx, &s.delivery.Event)
+	if err == nil && !holdsLease {
 		return errTakenOver
 	}
 	return err

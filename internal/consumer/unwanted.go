@@ -87,9 +87,7 @@ func (r *Run) settleUnwanted(ctx context.Context, l *lease.Lease) {
 	}
 	if !decision.IsHandover && !r.Group.Selects(r.config.Load().Filter.Where, l) {
 		r.report.warnOfSkipped(ctx, l)
-		skip := []lease.Settlement{{Lease: l, Decision: lease.Decision{Outcome: store.Acknowledge}}}
-		r.drain.noteDecisions(skip)
-		r.leases.Submit(skip...)
+		r.skipEvent(l)
 		return
 	}
 	l.BlockLater()
@@ -103,4 +101,11 @@ func (r *Run) settleUnwanted(ctx context.Context, l *lease.Lease) {
 	r.drain.noteFailures(refusal)
 	r.drain.noteDecisions(refusal)
 	r.leases.Submit(refusal...)
+}
+
+// skipEvent acknowledges an event whose outcome the caller has claimed the right to decide.
+func (r *Run) skipEvent(l *lease.Lease) {
+	skip := []lease.Settlement{{Lease: l, Decision: lease.Decision{Outcome: store.Acknowledge}}}
+	r.drain.noteDecisions(skip)
+	r.leases.Submit(skip...)
 }

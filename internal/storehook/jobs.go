@@ -2,26 +2,63 @@ package storehook
 
 import (
 	"context"
-	"database/sql"
+	"iter"
 	"log/slog"
+
+	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/store"
 )
 
 // JobFuncs is like [Funcs], for what only package jobs needs.
-type JobFuncs[Client, Stream, Consumer, Event, Delivery, Filter, Tx, SQLExecutor any] struct {
+type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx any] struct {
 	// Describe returns the client's logger and process name.
 	Describe func(c *Client) (logger *slog.Logger, process string)
-	// OpenTx returns the transaction and the pool behind a Tx from rheo.NewTransactor. For any other Tx, pool is nil.
-	OpenTx func(tx Tx) (executor SQLExecutor, pool *sql.DB)
+	// FindPool returns the store's connections for job tables.
+	FindPool func(c *Client, ctx context.Context) (jobtable.Pool, error)
+	// BindTx is like FindPool, for the user's transaction.
+	BindTx func(c *Client, ctx context.Context, tx Tx) (jobtable.Tx, error)
 	// PrepareEvent validates an event and fills in its defaults, as an append would.
 	PrepareEvent func(s *Stream, e *Event) error
-	// ParseErasure validates a filter as rheo.Stream.Erase does, and returns a function that applies it.
-	ParseErasure func(f Filter) (matches func(*Event) bool, err error)
+	// ParseFilter validates a filter, as strictly as an erasure does if isForChange is true.
+	ParseFilter func(f Filter, isForChange bool) ([]store.Predicate, error)
+	// Erase is rheo.Stream.Erase, but returns the number of erased jobs.
+	Erase func(s *Stream, ctx context.Context, f Filter) (int64, error)
+
+	// FindEvents returns the events of those rows whose events the stream has.
+	FindEvents func(s *Stream, ctx context.Context, partitions int, rows []*jobtable.Row) (map[*jobtable.Row]*Event, error)
+	// FindFates returns what has become of each job's event.
+	FindFates func(g *Group, ctx context.Context, rows []*jobtable.Row) ([]jobtable.Fate, error)
+	// FailDead marks those of the jobs as failed whose events are dead letters.
+	FailDead func(g *Group, ctx context.Context, rows []*jobtable.Row) error
+	// SummarizeLetters returns two numbers, of which one changes when the group gets a dead letter.
+	SummarizeLetters func(g *Group, ctx context.Context) (count, lastFailedAt int64, err error)
+	// ListUnfinished yields the matching events that the group has yet to finish.
+	ListUnfinished func(g *Group, ctx context.Context, f Filter, withScheduled bool) iter.Seq2[Event, error]
+	// Reopen redelivers the events of jobs that are to run again.
+	Reopen func(g *Group, ctx context.Context, fates []jobtable.Fate) error
+	// HoldsLease asks the store whether this process has the event in flight.
+	HoldsLease func(g *Group, ctx context.Context, e *Event) (bool, error)
+
 	// IsStrict reports whether the delivery's group has StrictOrder.
 	IsStrict func(d *Delivery) bool
 	// IsAckedTx reports whether rheo.AckTx has accepted the delivery.
 	IsAckedTx func(d *Delivery) bool
-	// SetCompanion makes the consumer run a task for as long as it runs itself, and another after each drain.
-	SetCompanion func(c *Consumer, task, afterDrain func(context.Context))
+	// IsRefusal reports whether a handler's error says that the program doesn't understand the event.
+	IsRefusal func(err error) bool
+	// SetCompanion makes a consumer that of a job table.
+	SetCompanion func(c *Consumer, companion Companion[Delivery])
+}
+
+// Companion is what a job table adds to its consumer, which stays an ordinary one for RunAll, Drain and supervisors.
+type Companion[Delivery any] interface {
+	// Start begins the work that goes on for as long as the consumer runs.
+	Start(ctx context.Context) (stop func())
+	// AfterDrain catches up on that work.
+	AfterDrain(ctx context.Context)
+	// Handle wraps whatever decides a delivery's outcome, which is the handler or the consumer's refusal of the event.
+	Handle(ctx context.Context, d *Delivery, next func(context.Context, *Delivery) error) error
+	// SkipFinished reports which of the deliveries need no more than an acknowledgement.
+	SkipFinished(ctx context.Context, deliveries []*Delivery) []bool
 }
 
 // RegisteredForJobs holds the [JobFuncs] that package rheo has filled in.

@@ -136,6 +136,7 @@ type backend interface {
 	rheo.Reorderer
 	storeparts.DocumentKeeper
 	storeparts.SQLBinder
+	storeparts.JobKeeper
 	storeparts.PoolReporter
 	store.HeartbeatKeeper
 	rheo.LastDeadLetterReader
@@ -163,6 +164,8 @@ func New(db *sql.DB, options *Options) *Store {
 	m.settings = storeparts.SettingsCheck{Find: m.findBadSettings, HasStreams: m.hasStreams, Logger: m.options.Logger}
 	m.clock.Override = m.options.Clock
 	m.statements = loadStatements(m.options.Prefix)
+	m.jobs = storeparts.NewJobPool(&m.life, m.describeForJobs(), m.runJobStatements, m.runJobTx)
+	m.spare.calls = make(chan func(*session) error)
 	m.err = checkPrefix(m.options.Prefix)
 	if db == nil {
 		m.err = fmt.Errorf("%w: the database must not be nil", rheo.ErrInvalid)
@@ -192,6 +195,8 @@ type mysqlStore struct {
 	settings   storeparts.SettingsCheck
 	resets     storeparts.Throttle
 	orphans    waiting.Orphans
+	jobs       storeparts.JobPool
+	spare      spareConn
 
 	server  atomic.Pointer[server] // nil before the first statement
 	streams storeparts.Cache       // name → *stream

@@ -42,6 +42,9 @@ type SQLExecutor interface {
 
 type sqlTx struct{ tx SQLExecutor }
 
+// spareBytesInTx leaves room for the longer statement that moves an event to the log.
+const spareBytesInTx = 256 << 10
+
 // Bind implements [rheo.Tx].
 func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	own, ok := s.(*Store)
@@ -54,8 +57,7 @@ func (t sqlTx) Bind(s rheo.Store) (rheo.Store, error) {
 	// A wrapper may prepare and cache every distinct SQL text, as GORM does with PrepareStmt, so all values must be
 	// passed as parameters unless this is a plain *sql.Tx.
 	_, isPlain := t.tx.(*sql.Tx)
-	const spareBytes = 256 << 10 // an event must also fit in the longer statement that moves it to the log
-	q := &session{store: own.mysql, conn: t.tx, inTransaction: true, isUsersTx: true, usesParameters: !isPlain, spareBytes: spareBytes}
+	q := &session{store: own.mysql, conn: t.tx, inTransaction: true, isUsersTx: true, usesParameters: !isPlain, spareBytes: spareBytesInTx}
 	if isPlain {
 		q.tag = newTag()
 	}

@@ -22,7 +22,7 @@ func (t *txStore) checkOpen(ctx context.Context) error {
 		return err
 	}
 	server, err := t.findServer(ctx, t.tx.conn)
-	if err != nil || server.isMariaDB {
+	if err != nil || server.isMariaDB || !t.tx.isUsersTx {
 		return err
 	}
 	return explainCheckError(ctx, storeparts.CheckMySQLTx(ctx, t.execUnchanged))

@@ -29,7 +29,7 @@ func NewTransactor(pool *pgxpool.Pool) rheo.Transactor[pgx.Tx] { return pgxTrans
 type pgxTransactor struct{ pool *pgxpool.Pool }
 
 // Tx implements [rheo.Transactor].
-func (t pgxTransactor) Tx(tx pgx.Tx) rheo.Tx { return pooledTx{PgxTx(tx), tx, t.pool} }
+func (t pgxTransactor) Tx(tx pgx.Tx) rheo.Tx { return PgxTx(tx) }
 
 // Run implements [rheo.Transactor].
 func (t pgxTransactor) Run(ctx context.Context, work func(pgx.Tx) error, deliveries ...*rheo.Delivery) error {

@@ -176,6 +176,7 @@ type backend interface {
 	rheo.Reorderer
 	storeparts.DocumentKeeper
 	storeparts.SQLBinder
+	storeparts.JobKeeper
 	storeparts.PoolReporter
 	store.HeartbeatKeeper
 	store.LimitKeeper
@@ -231,6 +232,7 @@ func newStore(p *pgStore, options *Options) *Store {
 		p.fetchConn.connSource = p.pool.connSource
 		p.fetchPool.connSource = &p.fetchConn
 	}
+	p.jobs = storeparts.NewJobPool(&p.life, p.describeForJobs(), p.runJobStatements, p.runJobTx)
 	return &Store{backend: p, store: p}
 }
 
@@ -260,6 +262,7 @@ type pgStore struct {
 	clock     storeparts.DatabaseClock
 	life      storeparts.Lifetime
 	settings  storeparts.SettingsCheck
+	jobs      storeparts.JobPool
 
 	statements sync.Map         // name → SQL
 	streams    storeparts.Cache // name → *stream

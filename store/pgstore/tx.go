@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
@@ -84,11 +85,18 @@ type querier interface {
 	query(ctx context.Context, statement string, parameters []any, scan func(row row) error) error
 	// exec returns the number of affected rows. If the transaction can't report that, exec runs nothing and returns 0.
 	exec(ctx context.Context, statement string, parameters ...any) (rows int64, err error)
+	runJobStatement(ctx context.Context, statement *storeparts.JobStatement) error
 }
 
 type row interface{ Scan(targets ...any) error }
 
-type pgxQuerier struct{ tx pgx.Tx }
+// pgxExecutor is a transaction, or a connection that has one open.
+type pgxExecutor interface {
+	Query(ctx context.Context, statement string, parameters ...any) (pgx.Rows, error)
+	Exec(ctx context.Context, statement string, parameters ...any) (pgconn.CommandTag, error)
+}
+
+type pgxQuerier struct{ tx pgxExecutor }
 
 func (q pgxQuerier) query(ctx context.Context, statement string, parameters []any, scan func(row) error) error {
 	rows, err := q.tx.Query(ctx, statement, parameters...)

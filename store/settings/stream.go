@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/changes"
@@ -15,8 +16,9 @@ type Stream struct {
 	rheo.StreamConfig
 	LastChange *rheo.ConfigChange `json:"last_change,omitempty"`
 
-	removed  removedLimits
-	document string
+	removed   removedLimits
+	jobTables []rheo.JobTable
+	document  string
 }
 
 // streamFields is Stream without its JSON methods, which avoids infinite recursion.
@@ -25,7 +27,8 @@ type streamFields Stream
 // streamDocument is the stored form of a Stream. It adds the fields that are unexported because no store needs them.
 type streamDocument struct {
 	streamFields
-	Removed removedLimits `json:"removed_limits,omitzero"`
+	Removed   removedLimits   `json:"removed_limits,omitzero"`
+	JobTables []rheo.JobTable `json:"job_tables,omitempty"`
 }
 
 // DecodeStream parses a stream's document.
@@ -36,6 +39,7 @@ func DecodeStream(document string) (Stream, error) {
 	}
 	s := Stream(decoded.streamFields)
 	s.removed = decoded.Removed
+	s.jobTables = decoded.JobTables
 	s.document = document
 	return s, nil
 }
@@ -78,8 +82,17 @@ func (s Stream) Ensure(ctx context.Context, wanted rheo.StreamConfig) (Stream, e
 	return s.encode()
 }
 
+// AddJobTable returns the settings with one more job table, unless they have it. Only Rheo's SQL stores need it.
+func (s Stream) AddJobTable(table rheo.JobTable) (Stream, error) {
+	if slices.Contains(s.jobTables, table) {
+		return s, nil
+	}
+	s.jobTables = append(slices.Clip(s.jobTables), table)
+	return s.encode()
+}
+
 func (s Stream) encode() (Stream, error) {
-	document, err := KeepUnknown(s.document, streamDocument{streamFields(s), s.removed})
+	document, err := KeepUnknown(s.document, streamDocument{streamFields(s), s.removed, s.jobTables})
 	if err != nil {
 		return Stream{}, fmt.Errorf("%w: cannot encode the configuration of the stream: %w", rheo.ErrInvalid, err)
 	}
@@ -95,6 +108,7 @@ func (s Stream) Describe(info *rheo.StreamInfo) {
 	info.Config = s.StreamConfig
 	info.LastChange = cloneChange(s.LastChange)
 	info.RemovedLimits = s.removed.listNames()
+	info.JobTables = slices.Clone(s.jobTables)
 }
 
 // MarshalJSON returns the document, so that a store can embed it in its own records.

@@ -21,6 +21,3 @@ CREATE TABLE IF NOT EXISTS {table} (
     updated_at       bigint  NOT NULL
 );
 CREATE UNIQUE INDEX IF NOT EXISTS "{name}_by_unique_key" ON {table} (unique_key) WHERE unique_key IS NOT NULL;
-CREATE INDEX IF NOT EXISTS "{name}_by_status" ON {table} (status, run_at);
-CREATE INDEX IF NOT EXISTS "{name}_by_key" ON {table} (job_key) WHERE job_key <> '';
-CREATE INDEX IF NOT EXISTS "{name}_by_cancel" ON {table} (status, run_at) WHERE cancel_requested = TRUE;

@@ -1,0 +1,121 @@
+// Package jobtable keeps the rows of package jobs. It has the table's SQL for the three SQL stores, which run it, and
+// the rules by which a row changes.
+package jobtable
+
+// # Changing the source
+//
+// No rule is written in SQL. A caller reads a row, changes a copy with one of the methods in rules.go, and swaps the
+// copy in if the row's revision is still the one that it has read (swap.go). Only inserting a unique job needs more than
+// that (unique.go).
+//
+// Several streams and stores can share a table, so every row names its stream's ID. A row from before the table had that
+// column is unclaimed until owners.go has found its stream.
+//
+// The tests need drivers, and are in internal/tests/jobstest.
+
+import "context"
+
+// Keeper is the optional interface of a store that can run a job table's statements.
+type Keeper interface {
+	// JobPool returns the store's own connections.
+	JobPool() Pool
+	// JobTx returns the user's transaction, if the store is bound to one, and otherwise nil.
+	JobTx() Tx
+}
+
+// Conn runs statements, and returns errors that wrap the sentinels of package rheo.
+type Conn interface {
+	Layout() Layout
+	// Run sends the statements in order. Those that write take effect together.
+	Run(ctx context.Context, access Access, statements ...Statement) error
+	// FindStream returns ErrNotFound if there is no such stream.
+	FindStream(ctx context.Context, name string) (*Stream, error)
+	// RecordQueue adds a queue to the stream's settings, unless they have it.
+	RecordQueue(ctx context.Context, stream string, queue Queue) error
+}
+
+// Pool is a store's connections, of which all tables together use only a few at a time. It repeats statements and
+// transactions after a deadlock.
+type Pool interface {
+	Conn
+	// Share passes the write to [WriteAll] together with those of other callers (group commit).
+	Share(ctx context.Context, w *Write) error
+	// RunLocking calls work in a READ COMMITTED transaction that may have to wait for a lock.
+	RunLocking(ctx context.Context, work func(context.Context, Tx) error) error
+	// RunTx is like RunLocking, but doesn't wait for its turn, because it does the application's own work.
+	RunTx(ctx context.Context, work func(context.Context, Tx) error) error
+}
+
+// Tx is an open transaction. It also implements rheo.Tx.
+type Tx interface {
+	Conn
+	// IsUsers reports whether the user began the transaction, in which case it may have any isolation level.
+	IsUsers() bool
+	// RunBeside runs a statement on another connection, and fails if it can't get one soon.
+	RunBeside(ctx context.Context, access Access, statement Statement) error
+}
+
+// Access says what statements do.
+type Access int
+
+// The kinds of access.
+const (
+	Reading Access = iota
+	Writing
+	// WritingIfOpen first checks that the database hasn't rolled back the user's transaction.
+	WritingIfOpen
+)
+
+// Dialect is a database's flavour of SQL. MySQL includes MariaDB.
+type Dialect string
+
+// The dialects.
+const (
+	Postgres Dialect = "postgres"
+	MySQL    Dialect = "mysql"
+	SQLite   Dialect = "sqlite"
+)
+
+// Layout describes a store's own tables.
+type Layout struct {
+	Dialect Dialect
+	Streams string // the quoted name of the table of streams
+	Schema  string // on PostgreSQL, the schema that the store's options name
+}
+
+// Statement is SQL with its arguments, whose placeholders are $1, $2 and so on for PostgreSQL, and question marks
+// elsewhere.
+type Statement struct {
+	Text string
+	// Args are strings, numbers, booleans and nil. On MySQL, a string may be a [Private].
+	Args []any
+	// Read receives the rows of a query, and is called again if the statement is repeated. It is nil for a statement
+	// without rows.
+	Read func(Rows) error
+	// Changed, if set, receives the number of rows that a statement without Read has changed.
+	Changed *int64
+}
+
+// Private is a text that an erasure must be able to remove, so it must not appear in the SQL.
+type Private string
+
+// Rows is the result of a query. The store checks its error and closes it.
+type Rows interface {
+	Next() bool
+	Scan(targets ...any) error
+}
+
+// Stream is a stream as its jobs see it.
+type Stream struct {
+	Name, ID   string
+	Key        int64 // lets a statement check that the stream still exists
+	CreatedAt  int64 // in microseconds since 1970
+	Partitions int
+	Queues     []Queue
+}
+
+// Queue is a group whose jobs are in a table. It converts to rheo.JobTable.
+type Queue struct {
+	Name  string `json:"name"` // the table's
+	Group string `json:"group"`
+}

@@ -1,0 +1,242 @@
+package jobtable
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/match"
+)
+
+// These are all the ways in which a row changes. They do no I/O, and those that return a bool report whether there was
+// anything to change. Together they keep three invariants:
+//
+//   - Only an unfinished job that isn't being cancelled has its UniqueKey.
+//   - An erased row never gets a key, an error or a result again.
+//   - Only the latest run can end a job, and after somebody else's verdict only with a success.
+
+// Start begins a run, whose attempt is the delivery's. A unique job must already have its key.
+func (r *Row) Start(e *match.Event, version int64, attempt int, process string) {
+	r.abandonRun()
+	r.Locate(e)
+	r.Status = Running
+	r.Version = version
+	r.Attempt = attempt
+	r.beginAttempt(attempt, process)
+}
+
+// Locate records where the job's event is in the log.
+func (r *Row) Locate(e *match.Event) {
+	r.Partition = e.Partition
+	r.Sequence = e.Sequence
+	r.eventTime = e.Timestamp.UnixMicro()
+}
+
+// abandonRun notes in the history that a running job's handler will not report.
+func (r *Row) abandonRun() {
+	if r.Status != Running {
+		return
+	}
+	r.editLastAttempt(func(a *Attempt) {
+		a.Error = r.fitError("the attempt has not reported its end, because its process ended, hung or lost the lease")
+	})
+}
+
+// Outcome is how a run has ended.
+type Outcome struct {
+	Version  int64 // of the run
+	Status   string
+	Duration time.Duration
+	// Failure becomes the job's error, and Interruption only the attempt's. Both may be empty.
+	Failure, Interruption string
+	Result                *string
+}
+
+// End saves a run's outcome. If somebody has asked to cancel the job, only a success counts.
+func (r *Row) End(o *Outcome) bool {
+	isLate := r.Status != Running
+	if r.Version != o.Version || isLate && o.Status != Succeeded {
+		return false
+	}
+	status := o.Status
+	if r.IsCancelRequested && status != Succeeded {
+		status = Cancelled
+	}
+	r.editLastAttempt(func(a *Attempt) {
+		if !isLate || a.Duration == 0 {
+			a.Duration += max(o.Duration, 1)
+		}
+		a.Error = r.fitError(cmp.Or(o.Failure, o.Interruption))
+		a.IsPaused = status == Queued && o.Interruption == ""
+	})
+	switch {
+	case o.Failure != "":
+		r.Error = r.fitError(o.Failure)
+	case isLate: // the verdict was wrong
+		r.Error = r.findLastError()
+	}
+	if !r.IsErased {
+		r.Result = o.Result
+	}
+	r.Status = status
+	if r.IsFinished() {
+		r.finish(status)
+	}
+	return true
+}
+
+// finish is for a job whose event needs no more than an acknowledgement.
+func (r *Row) finish(status string) {
+	r.Status = status
+	r.IsCancelRequested = false
+	r.UniqueKey = ""
+	r.stoppingKey = ""
+}
+
+// Cancel ends a waiting job, and asks a running one to stop. Either gives up its key at once, so that the job can be
+// requested again.
+func (r *Row) Cancel() bool {
+	if r.IsFinished() {
+		return false
+	}
+	if r.Status != Running {
+		r.Status = Cancelled
+	} else if !r.IsCancelRequested {
+		r.stoppingKey = r.UniqueKey
+	}
+	r.UniqueKey = ""
+	r.IsCancelRequested = true
+	return true
+}
+
+// Skip cancels a job whose event is being acknowledged or is gone. The reason may be empty.
+func (r *Row) Skip(reason string) {
+	r.abandonRun()
+	r.finish(Cancelled)
+	if reason != "" {
+		r.Error = r.fitError(reason)
+	}
+}
+
+// Erase removes the job's data, and cancels it.
+func (r *Row) Erase() bool {
+	if r.IsErased {
+		return false
+	}
+	r.Cancel()
+	r.IsErased = true
+	r.Key = ""
+	r.Args = ""
+	r.Metadata = ""
+	r.Error = ""
+	r.Result = new(string)
+	r.RunAt = min(r.RunAt, time.Now().UnixMicro()) // its scheduled event is gone, so the sweep needn't wait for it
+	attempts := r.Attempts()
+	for i := range attempts {
+		attempts[i].Error = ""
+	}
+	r.setAttempts(attempts)
+	return true
+}
+
+// Requeue makes a finished job wait for another delivery of its event.
+func (r *Row) Requeue() bool {
+	if !r.IsFinished() || r.IsErased {
+		return false
+	}
+	r.WaitWithKey()
+	r.Attempt = 0
+	r.editLastAttempt(func(a *Attempt) { a.IsPaused = false })
+	return true
+}
+
+// WaitWithKey makes a job queued, and gives a unique one its key.
+func (r *Row) WaitWithKey() {
+	r.abandonRun()
+	r.Status = Queued
+	r.IsCancelRequested = false
+	r.UniqueKey = r.wantedKey()
+}
+
+// Repeat is like Requeue, but forgets the earlier run, so that neither its result nor its late success counts. Pass the
+// event's position, or zeros if it has yet to get one.
+func (r *Row) Repeat(partition int, sequence int64) bool {
+	if !r.Requeue() {
+		return false
+	}
+	r.Version = rand.Int64()
+	r.Partition = partition
+	r.Sequence = sequence
+	r.Result = new(string)
+	return true
+}
+
+// Fate is what has become of a job's event in its group.
+type Fate struct {
+	Kind      FateKind
+	Partition int
+	Sequence  int64  // 0 if the event is scheduled or gone
+	Reason    string // for Dead and Skipped
+	IsInLog   bool   // for Handled and Skipped
+}
+
+// FateKind is a stage of an event. From Dead on, the event will not be delivered again.
+type FateKind int
+
+// The kinds of fate.
+const (
+	Unknown FateKind = iota
+	Scheduled
+	Due     // the event is on its way to a worker
+	Delayed // it is waiting for a retry or a snooze
+	InFlight
+	Dead
+	Handled
+	Skipped
+	Erased
+	Gone
+)
+
+// Conclude finishes a job whose handler will not. The row must have been read before its fate, so that a run in between
+// makes the swap fail. A job that is wrongly marked as failed isn't lost, because a failed job runs when its event is
+// delivered.
+func (r *Row) Conclude(f *Fate) bool {
+	isWaiting := f.Kind == Due || f.Kind == Delayed
+	if isWaiting && r.Status == Running && r.IsCancelRequested { // its worker is gone, and a twin may be waiting for it
+		r.Skip("")
+		r.IsCancelRequested = true
+		return true
+	}
+	if f.Kind < Dead || r.IsFinished() && !r.IsCancelRequested {
+		return false
+	}
+	isRequeued := r.Status == Queued && r.Attempt == 0 && r.Sequence > 0
+	if f.Sequence > 0 {
+		r.Partition = f.Partition
+		r.Sequence = f.Sequence
+	}
+	switch {
+	case f.Kind == Erased:
+		r.Erase()
+		r.Skip("")
+	case f.Kind == Handled && r.Status != Cancelled && !isRequeued: // a handler has acknowledged it without the table
+		r.finish(Succeeded)
+	case r.IsCancelRequested:
+		r.Skip("")
+	case f.Kind == Handled:
+		r.fail("the job was to run again, but its event was not redelivered; retry it")
+	case f.Kind == Gone:
+		r.fail("the job's event was removed before the job had finished")
+	case f.Kind == Skipped:
+		r.fail("the job's event ended before the job had finished: " + f.Reason)
+	default:
+		r.fail(f.Reason)
+	}
+	return true
+}
+
+func (r *Row) fail(reason string) {
+	r.abandonRun()
+	r.finish(Failed)
+	r.Error = r.fitError(reason)
+}

@@ -1,0 +1,127 @@
+package jobtable
+
+import (
+	"context"
+	"fmt"
+	"strings"
+)
+
+// scriptFiles lists the files of the sql directory that create a table, and those that upgrade the first version.
+var scriptFiles = map[Dialect]struct{ create, upgrade []string }{
+	Postgres: {[]string{"table_postgres", "upgrade_postgres"}, []string{"upgrade_postgres"}},
+	MySQL:    {[]string{"table_mysql"}, []string{"upgrade_mysql"}},
+	SQLite:   {[]string{"table_sqlite", "indexes_sqlite"}, []string{"upgrade_sqlite", "indexes_sqlite"}},
+}
+
+// CreateScript returns the SQL that creates a table, unless it exists.
+func CreateScript(d Dialect, name string) (string, error) {
+	return renderFor(d, name, scriptFiles[d].create)
+}
+
+// UpgradeScript returns the SQL that upgrades a table of the first version.
+func UpgradeScript(d Dialect, name string) (string, error) {
+	return renderFor(d, name, scriptFiles[d].upgrade)
+}
+
+func renderFor(d Dialect, name string, parts []string) (string, error) {
+	if err := checkName(d, name); err != nil {
+		return "", err
+	}
+	schema, table := splitName(name)
+	return render(newNames(Layout{Dialect: d}, schema, table), parts), nil
+}
+
+func render(names *strings.Replacer, parts []string) string {
+	var script strings.Builder
+	for _, part := range parts {
+		script.WriteString(names.Replace(readFile(part + ".sql")))
+	}
+	return script.String()
+}
+
+// OpenNamed returns the table with a name that a user has chosen, without looking at it. Call Locate before you record it.
+func OpenNamed(pool Pool, name string) (*Table, error) {
+	if err := checkName(pool.Layout().Dialect, name); err != nil {
+		return nil, err
+	}
+	schema, table := splitName(name)
+	return openIn(pool, name, schema, table), nil
+}
+
+// Locate returns the table under the name by which every process finds it, whatever its search_path.
+func (t *Table) Locate(ctx context.Context) (*Table, error) {
+	schema, table := splitName(t.Name)
+	var found []string
+	var err error
+	switch {
+	case t.dialect == Postgres:
+		short := Open(t.pool, table)
+		found, err = readValues[string](ctx, t, t.pool, "locate", t.names.Replace("{table}"), t.pool.Layout().Streams, short.names.Replace("{table}"))
+	case schema != "":
+		found, err = readValues[string](ctx, t, t.pool, "locate", schema)
+	}
+	if err != nil || len(found) == 0 {
+		return t, err
+	}
+	return Open(t.pool, joinName(found[0], table)), nil
+}
+
+func joinName(schema, table string) string {
+	if schema == "" {
+		return table
+	}
+	return schema + "." + table
+}
+
+func (t *Table) probe(ctx context.Context, name string) error {
+	_, err := t.hasAny(ctx, name)
+	return err
+}
+
+// Upgrade brings an existing table up to date, and reports whether it had to. It looks first, because even a statement
+// with IF NOT EXISTS needs privileges and takes locks.
+func (t *Table) Upgrade(ctx context.Context) (wasOld bool, err error) {
+	err = t.probe(ctx, "probe")
+	if !IsRefusal(err) || t.probe(ctx, "probe_old") != nil {
+		return false, err
+	}
+	if err := t.runScript(ctx, scriptFiles[t.dialect].upgrade); err != nil {
+		return false, fmt.Errorf("cannot upgrade the job table %s: %w; run rheo migrate as its owner, or apply the script from "+
+			"rheo migrate --print --job-table %[1]s", t.Name, err)
+	}
+	return true, nil
+}
+
+// Ensure creates the table or upgrades it.
+func (t *Table) Ensure(ctx context.Context) error {
+	_, err := t.Upgrade(ctx)
+	if !IsRefusal(err) || t.probe(ctx, "probe_old") == nil {
+		return err
+	}
+	if err := t.runScript(ctx, scriptFiles[t.dialect].create); err != nil {
+		return fmt.Errorf("cannot use the table %s: %w; if it is missing, create it with the SQL from jobs.Schema and grant access to it; "+
+			"if it has other columns, choose another Options.Table, and see the changelog if it comes from a copy of jobs.go", t.Name, err)
+	}
+	return nil
+}
+
+// runScript succeeds if the table is up to date afterwards, even if that is another process's work. It never leaves a
+// table half done: PostgreSQL and SQLite run the script as one transaction, and on MySQL it has one statement per table.
+func (t *Table) runScript(ctx context.Context, parts []string) error {
+	var statements []Statement
+	if t.dialect == Postgres {
+		statements = append(statements, t.newStatement("lock_schema"))
+	}
+	script := strings.TrimSpace(comment.ReplaceAllString(render(t.names, parts), ""))
+	for text := range strings.SplitSeq(strings.TrimSuffix(script, ";"), ";") {
+		statements = append(statements, Statement{Text: strings.TrimSpace(text)})
+	}
+	scriptErr := t.pool.RunTx(ctx, func(ctx context.Context, tx Tx) error {
+		return tx.Run(ctx, Writing, statements...)
+	})
+	err := t.probe(ctx, "probe")
+	if err != nil && scriptErr != nil {
+		return scriptErr
+	}
+	return err
+}

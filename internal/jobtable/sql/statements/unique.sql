@@ -1,0 +1,65 @@
+-- The statements of unique.go and unique_mysql.go. read.sql explains the placeholders.
+
+-- name: find_holder
+SELECT id FROM {table} WHERE unique_key = $1
+
+-- name: add_or_lock
+-- Inserts a unique job on PostgreSQL, and returns its ID or its twin's. Locking the twin keeps it from starting before
+-- the user's changes have committed, so a twin that is already running needs no lock. If the twin has changed while we
+-- waited for the lock, the ID is empty and the caller tries again. Above READ COMMITTED, a conflict could abort the
+-- transaction, so the statement only reports the level.
+WITH level AS (
+    SELECT current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AS uses_snapshot
+), locked AS (
+    SELECT id FROM {table} WHERE unique_key = $15::text AND status <> 'running' AND NOT (SELECT uses_snapshot FROM level)
+    FOR NO KEY UPDATE
+), twin AS (
+    SELECT id, status FROM {table} WHERE unique_key = $15::text AND NOT (SELECT uses_snapshot FROM level)
+), added AS (
+    INSERT INTO {table} ({:columns})
+    {:new_row} FROM level WHERE NOT uses_snapshot AND NOT EXISTS (SELECT FROM twin) AND {:has_stream}
+    ON CONFLICT DO NOTHING RETURNING id
+)
+SELECT COALESCE((SELECT id FROM added), (SELECT id FROM locked), (SELECT id FROM twin WHERE status = 'running'), ''), uses_snapshot FROM level
+
+-- name: savepoint
+SAVEPOINT rheo_job
+
+-- name: rollback_to_savepoint
+ROLLBACK TO SAVEPOINT rheo_job
+
+-- name: release_savepoint
+RELEASE SAVEPOINT rheo_job
+
+-- name: read_key
+-- Returns the job that last took a key, its status if it can be seen, and whether it still has the key.
+SELECT COALESCE(k.job_id, ''), COALESCE(j.status, ''), j.unique_key IS NOT NULL
+FROM {keys} k LEFT JOIN {table} j {use PRIMARY} ON j.id = k.job_id WHERE k.unique_key = $1
+
+-- name: create_key
+INSERT IGNORE INTO {keys} (unique_key) VALUES ($1)
+
+-- name: lock_key
+-- Also takes the key for the job $2, if no job has had it.
+INSERT INTO {keys} (unique_key, job_id) VALUES ($1, $2) ON DUPLICATE KEY UPDATE job_id = COALESCE(job_id, $2)
+
+-- name: read_locked_key
+-- A locking read sees past the snapshot of a REPEATABLE READ transaction.
+SELECT job_id FROM {keys} WHERE unique_key = $1 FOR UPDATE
+
+-- name: has_key
+SELECT unique_key IS NOT NULL FROM {table} WHERE id = $1
+
+-- name: lock_holder
+{:has_key} FOR UPDATE
+
+-- name: take_key
+UPDATE {keys} SET job_id = $2 WHERE unique_key = $1
+
+-- name: list_free_keys
+SELECT k.unique_key FROM {keys} k LEFT JOIN {table} j ON j.id = k.job_id
+WHERE k.unique_key > $1 AND j.unique_key IS NULL ORDER BY k.unique_key LIMIT $2
+
+-- name: remove_free_keys
+DELETE {keys} FROM {keys} {use PRIMARY} LEFT JOIN {table} j {use PRIMARY} ON j.id = {keys}.job_id
+WHERE {keys}.unique_key IN ({list}) AND j.unique_key IS NULL

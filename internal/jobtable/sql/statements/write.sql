@@ -1,0 +1,122 @@
+-- The statements that add, change and remove rows. read.sql explains the placeholders. In addition, {rows} stands for
+-- the statement's name with the suffix _row, once for each row.
+
+-- name: columns
+-- The columns of Row.listNewValues.
+id, stream_id, stream, consumer_group, type, job_key, event_id, args, metadata, status, attempt, error, attempts, result,
+is_unique, unique_key, cancel_requested, version, revision, event_partition, event_sequence, event_time, run_at, updated_at
+
+-- name: new_row
+SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, '', $14, $15, $16, $17, $18, $19, $20, $21, $22, $23
+
+-- name: new_row_postgres
+SELECT $1::text, $2::text, $3::text, $4::text, $5::text, $6::text, $7::text, $8::text, $9::text, $10::text, $11::integer, $12::text,
+    $13::text, '', $14::boolean, $15::text, $16::boolean, $17::bigint, $18::bigint, $19::integer, $20::bigint, $21::bigint,
+    $22::bigint, $23::bigint
+
+-- name: has_stream_postgres
+-- Whether the stream of a new row still exists, given its Stream.Key.
+EXISTS (SELECT FROM {streams} WHERE name = $3::text AND id = $24::bigint)
+
+-- name: has_stream_sqlite
+EXISTS (SELECT 1 FROM {streams} WHERE name = $3 AND created_at = $24)
+
+-- name: add
+INSERT INTO {table} ({:columns}) {:new_row} WHERE {:has_stream} ON CONFLICT DO NOTHING
+
+-- name: add_mysql
+-- Reading the stream here would lock it, so the caller checks it. Unlike ON DUPLICATE KEY UPDATE, IGNORE reports the
+-- same number of rows with and without clientFoundRows.
+INSERT IGNORE INTO {table} ({:columns}) VALUES {rows}
+
+-- name: add_row_mysql
+($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, '', $14, $15, $16, $17, $18, $19, $20, $21, $22, $23)
+
+-- name: swap_row
+-- The columns of Write.listValues.
+SELECT $1 AS id, $2 AS stream_id, $3 AS consumer_group, $4 AS old_revision, $5 AS old_status, $6 AS revision, $7 AS version,
+    $8 AS status, $9 AS attempt, $10 AS error, $11 AS attempts, $12 AS result, $13 AS is_result_encoded, $14 AS unique_key,
+    $15 AS stopping_key, $16 AS cancel_requested, $17 AS is_erased, $18 AS event_partition, $19 AS event_sequence,
+    $20 AS event_time, $21 AS run_at, $22 AS updated_at
+
+-- name: assignments
+-- A null result or run_at keeps the row's. {j.} names the table on MySQL, and is empty elsewhere.
+{j.}revision = u.revision, {j.}version = u.version, {j.}status = u.status, {j.}attempt = u.attempt, {j.}error = u.error,
+{j.}attempts = u.attempts, {j.}unique_key = u.unique_key, {j.}stopping_key = u.stopping_key,
+{j.}cancel_requested = u.cancel_requested, {j.}event_partition = u.event_partition, {j.}event_sequence = u.event_sequence,
+{j.}event_time = u.event_time, {j.}run_at = COALESCE(u.run_at, j.run_at), {j.}updated_at = u.updated_at,
+{j.}result = COALESCE(u.result, j.result),
+{j.}is_result_encoded = CASE WHEN u.result IS NULL THEN j.is_result_encoded ELSE u.is_result_encoded END,
+{j.}job_key = CASE WHEN u.is_erased THEN '' ELSE j.job_key END,
+{j.}args = CASE WHEN u.is_erased THEN '' ELSE j.args END,
+{j.}metadata = CASE WHEN u.is_erased THEN '' ELSE j.metadata END,
+{j.}progress = CASE WHEN u.is_erased THEN NULL ELSE j.progress END
+
+-- name: is_unchanged
+-- The stream, the group and the status matter for a new job, whose revision is not random.
+j.id = u.id AND j.revision = u.old_revision AND j.status = u.old_status AND j.stream_id = u.stream_id AND j.consumer_group = u.consumer_group
+
+-- name: swap_sqlite
+UPDATE {table} AS j SET {:assignments} FROM ({:swap_row}) AS u WHERE {:is_unchanged}
+
+-- name: swap_in_tx_sqlite
+{:swap}
+
+-- name: swaps_postgres
+-- $1 is a JSON array of the rows' values. The condition on revision is always true, and makes the planner expect one
+-- row, so that it uses the primary key even if the table was empty when it last looked.
+SELECT v->>0 AS id, v->>1 AS stream_id, v->>2 AS consumer_group, (v->3)::bigint AS old_revision, v->>4 AS old_status,
+    (v->5)::bigint AS revision, (v->6)::bigint AS version, v->>7 AS status, (v->8)::integer AS attempt, v->>9 AS error,
+    v->>10 AS attempts, v->>11 AS result, (v->12)::boolean AS is_result_encoded, v->>13 AS unique_key, v->>14 AS stopping_key,
+    (v->15)::boolean AS cancel_requested, (v->16)::boolean AS is_erased, (v->17)::integer AS event_partition,
+    (v->18)::bigint AS event_sequence, (v->>19)::bigint AS event_time, (v->>20)::bigint AS run_at, (v->21)::bigint AS updated_at
+FROM jsonb_array_elements($1::text::jsonb) v WHERE v->5 = v->5
+
+-- name: swap_postgres
+-- Skips locked rows, so that no job waits for another's transaction.
+WITH locked AS MATERIALIZED (
+    SELECT u.* FROM ({:swaps}) u, LATERAL (SELECT FROM {table} j WHERE {:is_unchanged} FOR UPDATE SKIP LOCKED) unchanged
+)
+UPDATE {table} j SET {:assignments} FROM locked u WHERE j.id = u.id RETURNING j.revision
+
+-- name: swap_in_tx_postgres
+UPDATE {table} j SET {:assignments} FROM ({:swaps}) u WHERE {:is_unchanged} RETURNING j.revision
+
+-- name: swap_mysql
+-- Skips locked rows, and also the start of a job whose key a transaction has locked. The limit makes the server
+-- materialize the subquery, which it must do before it can update the same table.
+UPDATE (
+    SELECT u.* FROM ({rows}) u STRAIGHT_JOIN {table} j {use PRIMARY} ON {:is_unchanged}
+    WHERE j.unique_key IS NULL OR u.status <> 'running'
+       OR EXISTS (SELECT 1 FROM {keys} k WHERE k.unique_key = j.unique_key FOR UPDATE SKIP LOCKED)
+    LIMIT 1000000 FOR UPDATE SKIP LOCKED
+) u STRAIGHT_JOIN {table} j {use PRIMARY} ON j.id = u.id SET {:assignments}
+
+-- name: swap_in_tx_mysql
+-- On MariaDB, this changes nothing if a deadlock has rolled back the transaction.
+UPDATE ({:swap_row}) u STRAIGHT_JOIN {table} j {use PRIMARY} ON {:is_unchanged} SET {:assignments} WHERE TRUE /*M! AND @@in_transaction */
+
+-- name: list_revisions
+SELECT revision FROM {table} {use PRIMARY} WHERE id IN ({list})
+
+-- name: is_removable
+cancel_requested = FALSE AND status NOT IN ('queued', 'running', 'retrying')
+
+-- name: list_old
+SELECT id FROM {table} {use finished} WHERE stream_id = $1 AND status = $2 AND updated_at <= $3 AND {:is_removable}
+ORDER BY updated_at LIMIT $4
+
+-- name: remove_old
+-- Adding 0 keeps the planner away from the index of finished jobs.
+DELETE FROM {table} WHERE updated_at + 0 <= $1 AND id IN ({list})
+  AND NOT (cancel_requested = TRUE OR CASE WHEN status IN ('queued', 'running', 'retrying') THEN TRUE ELSE FALSE END)
+
+-- name: remove_old_mysql
+-- Only this form of DELETE takes a hint.
+DELETE {table} FROM {table} {use PRIMARY} WHERE updated_at <= $1 AND id IN ({list}) AND {:is_removable}
+
+-- name: remove
+DELETE FROM {table} WHERE id IN ({list})
+
+-- name: remove_mysql
+DELETE {table} FROM {table} {use PRIMARY} WHERE id IN ({list})

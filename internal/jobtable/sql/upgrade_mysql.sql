@@ -1,0 +1,16 @@
+ALTER TABLE {table}
+    ADD COLUMN stream_id         varbinary(32)  NOT NULL DEFAULT '',
+    ADD COLUMN event_id          varbinary(255) NOT NULL DEFAULT '',
+    ADD COLUMN event_time        bigint         NOT NULL DEFAULT 0,
+    ADD COLUMN revision          bigint         NOT NULL DEFAULT 1,
+    ADD COLUMN stopping_key      varbinary(64)  NOT NULL DEFAULT '',
+    ADD COLUMN is_result_encoded boolean        NOT NULL DEFAULT FALSE,
+    ADD COLUMN attempts          mediumblob,
+    ADD COLUMN progress          blob,
+    DROP KEY by_status,
+    DROP KEY by_key,
+    DROP KEY by_cancel,
+    ADD KEY in_status (stream_id, status, run_at),
+    ADD KEY of_key (stream_id, job_key, status, run_at),
+    ADD KEY cancelled (stream_id, cancel_requested, status, run_at),
+    ADD KEY finished (stream_id, cancel_requested, status, updated_at);

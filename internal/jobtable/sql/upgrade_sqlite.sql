@@ -1,0 +1,11 @@
+ALTER TABLE {table} ADD COLUMN stream_id text NOT NULL DEFAULT '';
+ALTER TABLE {table} ADD COLUMN event_id text NOT NULL DEFAULT '';
+ALTER TABLE {table} ADD COLUMN event_time bigint NOT NULL DEFAULT 0;
+ALTER TABLE {table} ADD COLUMN revision bigint NOT NULL DEFAULT 1;
+ALTER TABLE {table} ADD COLUMN stopping_key text NOT NULL DEFAULT '';
+ALTER TABLE {table} ADD COLUMN is_result_encoded boolean NOT NULL DEFAULT FALSE;
+ALTER TABLE {table} ADD COLUMN attempts text;
+ALTER TABLE {table} ADD COLUMN progress text;
+DROP INDEX IF EXISTS "{name}_by_status";
+DROP INDEX IF EXISTS "{name}_by_key";
+DROP INDEX IF EXISTS "{name}_by_cancel";

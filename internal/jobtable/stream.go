@@ -1,0 +1,42 @@
+package jobtable
+
+import "context"
+
+// StreamRow is a row of the store's table of streams.
+type StreamRow struct {
+	ID, CreatedAt int64
+	Partitions    int // 0 if only the settings have the number
+	Settings      string
+	Key           int64 // see Stream.Key; 0 if there is no such stream
+}
+
+// openStreams returns a table whose only use is to run the statements about streams.
+func openStreams(conn Conn) *Table {
+	layout := conn.Layout()
+	return &Table{dialect: layout.Dialect, names: newNames(layout, "", "")}
+}
+
+// ReadStream reads a stream's row without locking it.
+func ReadStream(ctx context.Context, conn Conn, name string) (row StreamRow, isFound bool, err error) {
+	var found []StreamRow
+	scan := func(rows Rows, r *StreamRow) error { return rows.Scan(&r.ID, &r.CreatedAt, &r.Partitions, &r.Settings) }
+	err = conn.Run(ctx, Reading, readInto(openStreams(conn).newStatement("find_stream", name), &found, scan))
+	if err != nil || len(found) == 0 {
+		return StreamRow{}, false, err
+	}
+	row = found[0]
+	row.Key = row.ID
+	if conn.Layout().Dialect == SQLite { // which gives a deleted stream's ID to the next one
+		row.Key = row.CreatedAt
+	}
+	return row, true, nil
+}
+
+// SwapSettings replaces a stream's settings, unless they have changed since the row was read.
+func SwapSettings(ctx context.Context, conn Conn, row *StreamRow, settings string) (isSwapped bool, err error) {
+	var changed int64
+	statement := openStreams(conn).newStatement("swap_settings", row.ID, row.Settings, settings)
+	statement.Changed = &changed
+	err = conn.Run(ctx, WritingIfOpen, statement)
+	return changed > 0, err
+}

@@ -1,0 +1,236 @@
+package jobs
+
+import (
+	"context"
+	"encoding/base64"
+	"iter"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/jobtable"
+)
+
+// Admin finds, retries and cancels the jobs of all of a store's queues, as the command line and the dashboard do. It is
+// safe for concurrent use.
+type Admin struct{ client *rheo.Client }
+
+// NewAdmin returns the admin of the client's store. It needs no [Table], because each stream records its own.
+func NewAdmin(client *rheo.Client) *Admin { return &Admin{client: client} }
+
+// Record is everything that the table has about a job.
+type Record struct {
+	Job
+	// Group is the group that runs the job.
+	Group string
+	// EventID, Partition and Sequence identify the job's event. Sequence is 0 until the first delivery.
+	EventID   string
+	Partition int
+	Sequence  int64
+	Metadata  map[string]string
+	// Attempts has the last 25 attempts, oldest first.
+	Attempts []Attempt
+	// IsCancelling is true for a running job that has been asked to stop.
+	IsUnique, IsCancelling, IsErased bool
+}
+
+// Attempt is one try at a job. It includes all of its steps and snoozes, but a run that a deploy or a crash has
+// interrupted has an entry of its own, with the same number.
+type Attempt struct {
+	// Number starts at 1 again after a retry or a redrive.
+	Number    int
+	StartedAt time.Time
+	// Duration is how long the handler ran. It is 0 if the handler hasn't returned.
+	Duration time.Duration
+	// Process is the [rheo.Options].ProcessName of the worker.
+	Process string
+	// Error is cut to 8 KiB.
+	Error string
+}
+
+func newRecord(r *jobtable.Row, stream *jobtable.Stream) Record {
+	event := r.Event(stream.Partitions)
+	record := Record{
+		Job: newJob(r), Group: r.Group, EventID: event.ID, Partition: event.Partition, Sequence: r.Sequence, Metadata: event.Metadata,
+		IsUnique: r.IsUnique, IsCancelling: r.Status == jobtable.Running && r.IsCancelRequested, IsErased: r.IsErased,
+	}
+	for _, a := range r.Attempts() {
+		record.Attempts = append(record.Attempts, Attempt{
+			Number: a.Number, StartedAt: time.UnixMicro(a.StartedAt).UTC(), Duration: a.Duration, Process: a.Process, Error: a.Error,
+		})
+	}
+	return record
+}
+
+// Get returns a job, which may be an appended or scheduled one that has no row yet. If there is none, the error is
+// [rheo.ErrNotFound].
+func (a *Admin) Get(ctx context.Context, id string) (Record, error) {
+	record, err := a.get(ctx, id)
+	return record, wrapError("get a job", err)
+}
+
+func (a *Admin) get(ctx context.Context, id string) (Record, error) {
+	if !jobtable.IsText(id) {
+		return Record{}, newNotFoundError(id)
+	}
+	s, err := a.selectJobs(ctx, &Filter{Filter: rheo.Filter{IDs: []string{id}}}, false)
+	if err != nil {
+		return Record{}, err
+	}
+	s.keepOwnersOf(id)
+	s.search.Detail = jobtable.Whole
+	var found *jobtable.Row
+	for rows, err := range s.search.Pages(ctx) {
+		if err != nil {
+			return Record{}, err
+		}
+		for _, r := range rows {
+			if found == nil || r.ID == id {
+				found = r
+			}
+		}
+	}
+	if found != nil {
+		return s.newRecord(found), nil
+	}
+	for r, err := range s.listRowless(ctx, true) {
+		if err != nil {
+			return Record{}, err
+		}
+		return s.newRecord(r), nil
+	}
+	return Record{}, newNotFoundError(id)
+}
+
+// Query yields the matching jobs, those with the latest RunAt first. An appended or scheduled job has no row until it is
+// first delivered, so Query, Page and Count leave it out.
+func (a *Admin) Query(ctx context.Context, filter Filter) iter.Seq2[Record, error] {
+	return func(yield func(Record, error) bool) {
+		const pageSize = 100
+		for cursor := ""; ; {
+			records, next, err := a.Page(ctx, filter, cursor, pageSize)
+			if err != nil {
+				yield(Record{}, err)
+				return
+			}
+			for i := range records {
+				if !yield(records[i], nil) {
+					return
+				}
+			}
+			if next == "" {
+				return
+			}
+			cursor = next
+		}
+	}
+}
+
+// Page returns up to limit of the jobs of [Admin.Query], and the cursor of the next page, which is empty after the last
+// one. Pass an empty cursor for the first page. The limit is at most 1,000.
+//
+// One call examines at most 50,000 jobs. If the filter selects only a few of those, the page can be short or empty
+// although there is a next one.
+func (a *Admin) Page(ctx context.Context, filter Filter, cursor string, limit int) (records []Record, next string, err error) {
+	records, next, err = a.readPage(ctx, &filter, cursor, limit)
+	return records, next, wrapError("find jobs", err)
+}
+
+func (a *Admin) readPage(ctx context.Context, filter *Filter, cursor string, limit int) (records []Record, next string, err error) {
+	const (
+		maxLimit    = 1000
+		maxExamined = 50_000
+	)
+	if limit < 1 || limit > maxLimit {
+		return nil, "", errkind.Invalidf("limit", "is %d, must be 1 to %d", limit, maxLimit)
+	}
+	s, err := a.selectJobs(ctx, filter, false)
+	if err == nil && cursor != "" {
+		s.search.Before, err = parseCursor(cursor)
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	s.search.FirstPage = limit + 1 // one more shows whether there is a next page
+	var matching []*jobtable.Row
+	examined := 0
+	for rows, err := range s.search.Pages(ctx) {
+		if err != nil {
+			return nil, "", err
+		}
+		for _, r := range rows {
+			if s.matches(r) {
+				matching = append(matching, r)
+			}
+		}
+		examined += len(rows)
+		if len(matching) > limit {
+			matching = matching[:limit]
+			next = formatCursor(matching[limit-1])
+			break
+		}
+		if examined >= maxExamined {
+			next = formatCursor(rows[len(rows)-1])
+			break
+		}
+	}
+	whole, err := jobtable.Reread(ctx, matching, jobtable.Whole)
+	for _, r := range whole {
+		if s.search.Selects(r) && s.matches(r) { // the job may have changed since the first read
+			records = append(records, s.newRecord(r))
+		}
+	}
+	return records, next, err
+}
+
+func formatCursor(r *jobtable.Row) string {
+	return base64.RawURLEncoding.EncodeToString([]byte(strconv.FormatInt(r.RunAt, 10) + " " + r.ID))
+}
+
+func parseCursor(text string) (*jobtable.Cursor, error) {
+	decoded, decodeErr := base64.RawURLEncoding.DecodeString(text)
+	number, id, _ := strings.Cut(string(decoded), " ")
+	runAt, err := strconv.ParseInt(number, 10, 64)
+	if decodeErr != nil || err != nil || !jobtable.IsText(id) {
+		return nil, errkind.Invalidf("cursor", "is %q, must come from an earlier page", text)
+	}
+	return &jobtable.Cursor{RunAt: runAt, ID: id}, nil
+}
+
+// Count returns the number of matching jobs for each status. It stops counting a status at limit, unless that is 0. With
+// a limit, its cost doesn't depend on the size of the table, as long as the filter needs no scan.
+func (a *Admin) Count(ctx context.Context, filter Filter, limit int) (map[Status]int, error) {
+	counts, err := a.count(ctx, &filter, limit)
+	return counts, wrapError("count jobs", err)
+}
+
+func (a *Admin) count(ctx context.Context, filter *Filter, limit int) (map[Status]int, error) {
+	if limit < 0 {
+		return nil, errkind.Invalidf("limit", "is %d, must not be negative", limit)
+	}
+	if limit == 0 {
+		limit = math.MaxInt32
+	}
+	s, err := a.selectJobs(ctx, filter, false)
+	if err != nil {
+		return nil, err
+	}
+	counts := make(map[Status]int)
+	if !s.needsScan() {
+		totals, err := s.search.Count(ctx, limit)
+		for status, n := range totals {
+			counts[Status(status)] = n
+		}
+		return counts, err
+	}
+	for r, err := range s.listRows(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		counts[Status(r.Status)] = min(counts[Status(r.Status)]+1, limit)
+	}
+	return counts, nil
+}

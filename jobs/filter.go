@@ -1,0 +1,161 @@
+package jobs
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/store"
+)
+
+// Filter selects jobs. A job must match every field that is set, and the zero value selects all jobs.
+//
+// Streams, statuses, IDs, keys and times use an index. Groups, types and conditions are applied to the jobs that those
+// leave, so on their own they scan the table.
+type Filter struct {
+	// Filter applies to the job's event, whose payload is the job's arguments. Its IDs may also be those of jobs, and
+	// Since and Before compare RunAt.
+	rheo.Filter
+	// Streams and Group select queues. Default: all that the store has.
+	Streams []string
+	Group   string
+	// Statuses selects jobs that have one of these statuses.
+	Statuses []Status
+	// AsOf makes [Admin.PlanCancel] leave out the jobs that were added after this time, and [Admin.PlanRetry] those that
+	// have changed since. Set it if you act in a later request than the one that showed the count. Optional.
+	AsOf time.Time
+}
+
+// selection is a filter that has been validated, together with the tables that it applies to.
+type selection struct {
+	client  *rheo.Client
+	filter  *Filter
+	search  jobtable.Search
+	where   []store.Predicate           // what the search doesn't cover
+	streams map[string]*jobtable.Stream // by name
+}
+
+func (a *Admin) selectJobs(ctx context.Context, filter *Filter, isForChange bool) (*selection, error) {
+	sources, err := a.listSources(ctx, filter)
+	if err != nil {
+		return nil, err
+	}
+	return newSelection(a.client, filter, sources, isForChange)
+}
+
+func (a *Admin) listSources(ctx context.Context, filter *Filter) (sources []jobtable.Source, err error) {
+	infos, err := a.client.Streams(store.AllowPending(ctx))
+	if err != nil {
+		return nil, err
+	}
+	hasGroup := false
+	for _, name := range filter.Streams {
+		i := slices.IndexFunc(infos, func(info rheo.StreamInfo) bool { return info.Name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("%w: the stream %.300q does not exist", rheo.ErrNotFound, name)
+		}
+		if len(infos[i].JobTables) == 0 {
+			return nil, fmt.Errorf("%w: the stream %q has no job table", rheo.ErrNotFound, name)
+		}
+	}
+	for i := range infos {
+		stream := describeStream(&infos[i])
+		if filter.Group != "" {
+			stream.Queues = slices.DeleteFunc(stream.Queues, func(q jobtable.Queue) bool { return q.Group != filter.Group })
+		}
+		if len(stream.Queues) == 0 || len(filter.Streams) > 0 && !slices.Contains(filter.Streams, stream.Name) {
+			continue
+		}
+		hasGroup = true
+		pool, err := rheohook.Jobs.FindPool(a.client, ctx)
+		if err != nil {
+			return nil, err
+		}
+		for _, table := range jobtable.OpenQueues(ctx, pool, stream.Queues) {
+			sources = append(sources, jobtable.Source{Table: table, Stream: stream})
+		}
+	}
+	if filter.Group != "" && !hasGroup {
+		return nil, fmt.Errorf("%w: no group %.300q has a job table", rheo.ErrNotFound, filter.Group)
+	}
+	return sources, nil
+}
+
+func newSelection(client *rheo.Client, filter *Filter, sources []jobtable.Source, isForChange bool) (*selection, error) {
+	if _, err := rheohook.Jobs.ParseFilter(filter.Filter, isForChange); err != nil {
+		return nil, err
+	}
+	s := &selection{client: client, filter: filter, streams: make(map[string]*jobtable.Stream)}
+	s.where, _ = rheohook.Jobs.ParseFilter(rheo.Filter{Types: filter.Types, Where: filter.Where}, false) // a part of a valid filter
+	s.search = jobtable.Search{Sources: sources, IDs: filter.IDs, Keys: filter.Keys, Detail: jobtable.DetailFor(s.where)}
+	for _, source := range sources {
+		s.streams[source.Stream.Name] = source.Stream
+	}
+	for _, status := range filter.Statuses {
+		if !slices.Contains(jobtable.Statuses, string(status)) {
+			return nil, errkind.Invalidf("status", "is %q, must be one of %s", status, strings.Join(jobtable.Statuses, ", "))
+		}
+		s.search.Statuses = append(s.search.Statuses, string(status))
+	}
+	if !filter.Since.IsZero() {
+		since := roundUp(filter.Since)
+		s.search.Since = &since
+	}
+	if !filter.Before.IsZero() {
+		s.search.Before = &jobtable.Cursor{RunAt: roundUp(filter.Before)}
+	}
+	return s, nil
+}
+
+// roundUp returns the first time that a row can have at or after t.
+func roundUp(t time.Time) int64 { return t.Add(time.Microsecond - 1).UnixMicro() }
+
+// keepOwnersOf narrows the selection to the streams with whose names a job's ID starts.
+func (s *selection) keepOwnersOf(id string) {
+	s.search.Sources = slices.DeleteFunc(s.search.Sources, func(source jobtable.Source) bool {
+		return !strings.HasPrefix(id, source.Stream.Name+"/")
+	})
+}
+
+// keepStatuses narrows the selection to some statuses, and reports whether any are left.
+func (s *selection) keepStatuses(statuses []string) bool {
+	isExcluded := func(status string) bool {
+		return len(s.search.Statuses) > 0 && !slices.Contains(s.search.Statuses, status)
+	}
+	s.search.Statuses = slices.DeleteFunc(slices.Clone(statuses), isExcluded)
+	return len(s.search.Statuses) > 0
+}
+
+func (s *selection) needsScan() bool {
+	return len(s.where) > 0 || s.filter.Group != "" || !s.search.CanCount()
+}
+
+// matches applies what the search doesn't cover.
+func (s *selection) matches(r *jobtable.Row) bool {
+	return (s.filter.Group == "" || r.Group == s.filter.Group) && r.Matches(s.where, s.streams[r.Stream].Partitions)
+}
+
+func (s *selection) newRecord(r *jobtable.Row) Record { return newRecord(r, s.streams[r.Stream]) }
+
+func (s *selection) listRows(ctx context.Context) iter.Seq2[*jobtable.Row, error] {
+	return func(yield func(*jobtable.Row, error) bool) {
+		for rows, err := range s.search.Pages(ctx) {
+			if err != nil {
+				yield(nil, err)
+				return
+			}
+			for _, r := range rows {
+				if s.matches(r) && !yield(r, nil) {
+					return
+				}
+			}
+		}
+	}
+}

@@ -1,0 +1,211 @@
+package jobs
+
+import (
+	"context"
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/internal/match"
+)
+
+// Plan is a set of jobs to cancel or to run again. It lets you show their number before you act.
+type Plan struct {
+	// Count is the number of jobs, and ByStatus divides it by the status that they had.
+	Count    int
+	ByStatus map[Status]int
+
+	client  *rheo.Client
+	isRetry bool
+	rows    []*jobtable.Row
+	rowless []*jobtable.Row
+}
+
+// Outcome says what [Plan.Apply] has done.
+type Outcome struct {
+	// Changed is the number of jobs that were cancelled or will run again.
+	Changed int
+	// Skipped counts the others by the reason, such as "they had finished in the meantime".
+	Skipped map[string]int
+}
+
+func (o *Outcome) skip(reason string, count int) {
+	if count == 0 {
+		return
+	}
+	if o.Skipped == nil {
+		o.Skipped = make(map[string]int)
+	}
+	o.Skipped[reason] += count
+}
+
+// PlanCancel selects the matching jobs that are unfinished, including appended and scheduled ones that have no row yet.
+// Applying the plan cancels them as [Table.Cancel] does.
+//
+// PlanCancel and PlanRetry return [rheo.ErrInvalid] for an empty filter, and for one that has an empty list or an empty
+// string in a list, so that a mistake cannot widen the selection.
+func (a *Admin) PlanCancel(ctx context.Context, filter Filter) (plan *Plan, err error) {
+	s, err := a.selectForChange(ctx, &filter)
+	if err == nil {
+		plan, err = s.planCancel(ctx, true)
+	}
+	return plan, wrapError("select the jobs to cancel", err)
+}
+
+// PlanRetry selects the matching jobs that have succeeded, failed or been cancelled, unless they have been erased.
+// Applying the plan makes them [Queued] and runs them again, even in a group whose later jobs have already run.
+//
+// A job keeps its ID, its RunAt and its attempts, and loses its result. One whose RunAt is still ahead waits for it. If
+// retention has removed a job's event, the event is appended again, so the stream's other groups get it again too.
+func (a *Admin) PlanRetry(ctx context.Context, filter Filter) (plan *Plan, err error) {
+	s, err := a.selectForChange(ctx, &filter)
+	if err == nil {
+		plan, err = s.planRetry(ctx)
+	}
+	return plan, wrapError("select the jobs to retry", err)
+}
+
+func (a *Admin) selectForChange(ctx context.Context, f *Filter) (*selection, error) {
+	if f.Streams != nil && len(f.Streams) == 0 || f.Statuses != nil && len(f.Statuses) == 0 {
+		return nil, errkind.Invalidf("filter", "has an empty list, so nothing was done; to leave it out, set it to nil")
+	}
+	lists := len(f.Streams) + len(f.Statuses) + len(f.IDs) + len(f.Keys) + len(f.Types) + len(f.Where)
+	if lists == 0 && f.Group == "" && f.Since.IsZero() && f.Before.IsZero() {
+		return nil, errkind.Invalidf("filter", "must not be empty; name at least a stream")
+	}
+	return a.selectJobs(ctx, f, true)
+}
+
+func (p *Plan) add(r *jobtable.Row) {
+	p.Count++
+	p.ByStatus[Status(r.Status)]++
+}
+
+func (p *Plan) addRow(r *jobtable.Row) {
+	p.add(r)
+	r.Args = "" // a plan can have many rows
+	r.Metadata = ""
+	p.rows = append(p.rows, r)
+}
+
+// planCancel looks for jobs without a row first, so that it can't miss one that gets its row in between.
+func (s *selection) planCancel(ctx context.Context, withScheduled bool) (*Plan, error) {
+	p := &Plan{ByStatus: make(map[Status]int), client: s.client}
+	if !s.keepStatuses(jobtable.UnfinishedStatuses) {
+		return p, nil
+	}
+	isNewer := func(r *jobtable.Row) bool { return !s.filter.AsOf.IsZero() && r.AddedAt().After(s.filter.AsOf) }
+	isCounted := make(map[string]bool)
+	if slices.Contains(s.search.Statuses, jobtable.Queued) {
+		for r, err := range s.listRowless(ctx, withScheduled) {
+			if err != nil {
+				return nil, err
+			}
+			if r.Sequence == 0 || !isNewer(r) { // a scheduled event doesn't say when it was added
+				p.add(r)
+				p.rowless = append(p.rowless, r)
+				isCounted[r.ID] = true
+			}
+		}
+	}
+	for r, err := range s.listRows(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		if !isNewer(r) && !isCounted[r.ID] {
+			p.addRow(r)
+		}
+	}
+	return p, nil
+}
+
+func (s *selection) planRetry(ctx context.Context) (*Plan, error) {
+	p := &Plan{ByStatus: make(map[Status]int), client: s.client, isRetry: true}
+	if !s.keepStatuses(jobtable.FinishedStatuses) {
+		return p, nil
+	}
+	for r, err := range s.listRows(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		if !r.IsErased && (s.filter.AsOf.IsZero() || r.UpdatedAt <= s.filter.AsOf.UnixMicro()) {
+			p.addRow(r)
+		}
+	}
+	return p, nil
+}
+
+// Apply acts on the jobs that the plan has counted, and on no others. It works in batches, so after an error the outcome
+// says how far it has come, and you can make a new plan for the rest.
+func (p *Plan) Apply(ctx context.Context) (Outcome, error) {
+	outcome, err := p.apply(ctx)
+	if p.isRetry {
+		return outcome, wrapError("retry jobs", err)
+	}
+	return outcome, wrapError("cancel jobs", err)
+}
+
+func (p *Plan) apply(ctx context.Context) (outcome Outcome, err error) {
+	for rows := range slices.Chunk(p.rowless, jobtable.ListSize) {
+		if err := p.cancelRowless(ctx, rows, &outcome); err != nil {
+			return outcome, err
+		}
+	}
+	act := cancelRows
+	if p.isRetry {
+		act = p.retryRows
+	}
+	for rows := range slices.Chunk(p.rows, jobtable.ListSize) {
+		if err := act(ctx, rows, &outcome); err != nil {
+			return outcome, err
+		}
+	}
+	return outcome, nil
+}
+
+const finishedMeanwhile = "they had finished in the meantime"
+
+func cancelRows(ctx context.Context, planned []*jobtable.Row, outcome *Outcome) error {
+	rows, err := jobtable.Reread(ctx, planned, jobtable.State)
+	if err != nil {
+		return err
+	}
+	changed, err := jobtable.EditAll(ctx, rows, (*jobtable.Row).Cancel)
+	outcome.Changed += changed
+	if err == nil {
+		outcome.skip(finishedMeanwhile, len(planned)-changed)
+	}
+	return err
+}
+
+// cancelRowless gives each job a cancelled row. One that has got a row since it was counted is cancelled as usual, and an
+// erasure in between has given it one too, so the plan's copy of its data is never stored after that.
+func (p *Plan) cancelRowless(ctx context.Context, planned []*jobtable.Row, outcome *Outcome) error {
+	var rows []*jobtable.Row
+	for _, r := range planned {
+		if r.ID == "" {
+			outcome.skip("they are scheduled, and another queue's job has their ID; cancel their events instead", 1)
+			continue
+		}
+		row := *r
+		row.Cancel()
+		rows = append(rows, &row)
+	}
+	missed, err := jobtable.AddAll(ctx, rows)
+	if err != nil {
+		return err
+	}
+	outcome.Changed += len(rows) - len(missed)
+	var own []*jobtable.Row
+	for _, r := range missed {
+		event := r.Event(1)
+		found, err := r.Table.FindRows(ctx, &jobtable.Stream{Name: r.Stream, ID: r.StreamID}, r.Group, []*match.Event{&event})
+		if err != nil {
+			return err
+		}
+		own = append(own, found...)
+	}
+	outcome.skip(changedMeanwhile, len(missed)-len(own))
+	return cancelRows(ctx, own, outcome)
+}

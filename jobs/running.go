@@ -1,0 +1,102 @@
+package jobs
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/timing"
+)
+
+// One goroutine polls for the cancellations of all the jobs that a queue is running in this process. The first job
+// starts it and the last one stops it, so that it also works in a consumer that the table didn't make.
+
+const cancelInterval = 400 * time.Millisecond
+
+type runningJobs struct {
+	mu          sync.Mutex
+	byID        map[string]*run // an earlier run of the same job has lost its lease, and needs no watching
+	count       int
+	stopPolling func()
+}
+
+// watchRun cancels the run's context if its job is cancelled before end is called.
+func (q *queue) watchRun(ctx context.Context, r *run) (end func()) {
+	running := &q.running
+	running.mu.Lock()
+	defer running.mu.Unlock()
+	if running.count == 0 {
+		running.byID = make(map[string]*run)
+		running.stopPolling = q.startPolling(ctx, r.row.StreamID)
+	}
+	running.count++
+	running.byID[r.row.ID] = r
+	return func() {
+		close(r.ended)
+		running.remove(r)()
+	}
+}
+
+// remove returns what the caller has to do without the lock.
+func (j *runningJobs) remove(r *run) (finish func()) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.byID[r.row.ID] == r {
+		delete(j.byID, r.row.ID)
+	}
+	j.count--
+	if j.count > 0 {
+		return func() {}
+	}
+	return j.stopPolling
+}
+
+func (j *runningJobs) find(id string) *run {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.byID[id]
+}
+
+// awaitSave waits if an earlier run of the job has only its save left. After an outage that has outlasted the lease, the
+// redelivery would otherwise race with that save, and could repeat a job that has succeeded.
+func (j *runningJobs) awaitSave(ctx context.Context, id string) {
+	earlier := j.find(id)
+	if earlier == nil || !earlier.isSaving.Load() {
+		return
+	}
+	select {
+	case <-earlier.ended:
+	case <-ctx.Done():
+	}
+}
+
+func (q *queue) startPolling(ctx context.Context, streamID string) (stop func()) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var polling sync.WaitGroup
+	polling.Go(func() {
+		for {
+			timing.WaitUnlessEnded(cancelInterval, ctx.Done())
+			if ctx.Err() != nil {
+				return
+			}
+			q.cancelRuns(ctx, streamID)
+		}
+	})
+	return func() {
+		cancel()
+		polling.Wait()
+	}
+}
+
+func (q *queue) cancelRuns(ctx context.Context, streamID string) {
+	limited, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	// Jobs continue while the database is unreachable, which the consumer reports.
+	stopping, _ := q.table.ListStopping(limited, streamID)
+	for _, job := range stopping {
+		r := q.running.find(job.ID)
+		if r != nil {
+			r.cancel(ErrCancelled)
+		}
+	}
+}
