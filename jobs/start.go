@@ -46,7 +46,7 @@ func (q *queue) startJob(ctx context.Context, d *rheo.Delivery) (row *jobtable.R
 	}
 	id := jobtable.JobID(s.owner.Name, d.ID)
 	q.running.awaitSave(ctx, id)
-	if jobtable.IsInserted(s.owner.Name, d.ID) && d.Attempt == 1 && d.Progress == "" {
+	if id == d.ID && jobtable.IsInserted(s.owner.Name, id) && d.Attempt == 1 && d.Progress == "" {
 		row, err = s.startInserted(ctx, id)
 		if row != nil || err != nil {
 			return row, err
