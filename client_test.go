@@ -9,9 +9,13 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/goleak"
+
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/memstore"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // New never fails. If an argument is wrong, each call returns the error.
 func TestNewWithBadArguments(t *testing.T) {
