@@ -14,8 +14,8 @@ import (
 )
 
 // A stream records the tables in which package jobs keeps its jobs, so every process knows of them, even one that
-// doesn't import that package. This file keeps their rows in step with what an operator does to the events, and tells
-// package jobs what has become of a job's event. jobs_erase.go removes their data.
+// doesn't import that package. This file keeps their rows in step with what an operator does to the events.
+// jobs_erase.go removes their data, and jobs_events.go tells package jobs what has become of a job's event.
 
 // JobTable is a SQL table in which package jobs keeps the jobs of one group.
 type JobTable struct {
@@ -130,7 +130,7 @@ func (g *Group) followRepair(ctx context.Context, action store.RepairAction, ran
 	if err == nil {
 		err = g.failDeadJobs(ctx, rows)
 	}
-	jobs.warnIfBehind(ctx, err)
+	warnIfJobsAreBehind(ctx, g.newLogger(), err)
 	return nil
 }
 
@@ -155,13 +155,13 @@ func (j *groupJobs) requeueAfter(ctx context.Context, events iter.Seq2[Event, er
 		return err
 	}
 	_, _, err := jobtable.RequeueAll(ctx, rows, (*jobtable.Row).Requeue)
-	j.warnIfBehind(ctx, cmp.Or(readErr, err))
+	warnIfJobsAreBehind(ctx, j.group.newLogger(), cmp.Or(readErr, err))
 	return nil
 }
 
-func (j *groupJobs) warnIfBehind(ctx context.Context, err error) {
+func warnIfJobsAreBehind(ctx context.Context, logger *slog.Logger, err error) {
 	if err != nil && ctx.Err() == nil {
-		j.group.newLogger().LogAttrs(ctx, slog.LevelWarn, "the events have changed, but their jobs show that only later", slog.Any("error", err))
+		logger.LogAttrs(ctx, slog.LevelWarn, "the events have changed, but their jobs show that only later", slog.Any("error", err))
 	}
 }
 
@@ -243,8 +243,9 @@ func (s *Stream) cancelWithJob(ctx context.Context, tx jobtable.Tx, key, name st
 		if err != nil {
 			return err
 		}
-		cancelled, err = s.unschedule(ctx, bound, key, name)
-		if err != nil || !cancelled {
+		id, err := s.unschedule(ctx, bound, key, name)
+		cancelled = id != ""
+		if !cancelled {
 			return err
 		}
 		stream, err := tx.FindStream(ctx, s.name)
@@ -261,301 +262,17 @@ func (s *Stream) cancelWithJob(ctx context.Context, tx jobtable.Tx, key, name st
 	return cancelled && err == nil, err
 }
 
-// findJobEvents returns the event of each row that is still in the stream, by its ID. A scheduled event has the sequence
-// number 0, and one that is about to get its number has -1.
-func (s *Stream) findJobEvents(ctx context.Context, partitions int, rows []*jobtable.Row) (map[*jobtable.Row]*Event, error) {
-	byID := make(map[string]*jobtable.Row)
-	var wanted []eventID
-	for _, r := range rows {
-		for _, id := range r.ListEventIDs() {
-			byID[id] = r
-			wanted = append(wanted, eventID{partitionOf(cmp.Or(r.Key, id), partitions), id})
-		}
+// followCancel cancels the job of any other scheduled event, which has a row only if an operator has acted on it.
+func (s *Stream) followCancel(ctx context.Context, eventID string) {
+	pool := s.client.store.findJobPool()
+	if pool == nil {
+		return
 	}
-	found := make(map[*jobtable.Row]*Event)
-	note := func(e Event) {
-		r := byID[e.ID]
-		if r != nil && (e.Key == r.Key || e.Payload == nil) {
-			found[r] = &e
-		}
+	stream, err := pool.FindStream(ctx, s.name)
+	if err == nil && len(stream.Queues) > 0 {
+		err = pool.RunTx(ctx, func(ctx context.Context, tx jobtable.Tx) error { return s.cancelJobIn(ctx, tx, stream, eventID) })
 	}
-	for some := range slices.Chunk(wanted, idsPerCall) {
-		events, err := s.readByIDOrKept(ctx, some)
-		if err != nil {
-			return nil, err
-		}
-		for _, e := range events {
-			note(e)
-		}
-	}
-
-	// The rest takes two scans, which only a job that is still waiting for its event is worth.
-	var missing Filter
-	for id, r := range byID {
-		if found[r] == nil && (!r.IsFinished() || r.IsCancelRequested) {
-			missing.IDs = append(missing.IDs, id)
-		}
-	}
-	if len(missing.IDs) == 0 {
-		return found, nil
-	}
-	scheduled, err := Collect(s.Scheduled(ctx, missing))
-	if err != nil {
-		return nil, err
-	}
-	for _, e := range scheduled {
-		note(e.Event)
-	}
-	missing.IDs = slices.DeleteFunc(missing.IDs, func(id string) bool { return found[byID[id]] != nil })
-	for some := range slices.Chunk(missing.IDs, idsPerCall) { // last, because the events may have just become due
-		events, err := Collect(s.query(ctx, Filter{IDs: some}, QueryOptions{}))
-		if err != nil {
-			return nil, err
-		}
-		for _, e := range events {
-			note(e)
-		}
-	}
-	return found, nil
-}
-
-// placeJobs returns the fates as far as they follow from the rows and the log. Those of the events in the log are Unknown
-// but have a position, and offsets lists these in order.
-func (g *Group) placeJobs(ctx context.Context, rows []*jobtable.Row) (fates []jobtable.Fate, offsets []offset, err error) {
-	partitions, err := g.stream.countPartitions(ctx, g.stream.client.store)
-	if err != nil {
-		return nil, nil, err
-	}
-	undelivered := slices.DeleteFunc(slices.Clone(rows), func(r *jobtable.Row) bool { return r.Sequence > 0 || r.IsErased })
-	events, err := g.stream.findJobEvents(ctx, partitions, undelivered)
-	if err != nil {
-		return nil, nil, err
-	}
-	fates = make([]jobtable.Fate, len(rows))
-	for i, r := range rows {
-		f := &fates[i]
-		e := events[r]
-		switch {
-		case r.Sequence > 0:
-			*f = jobtable.Fate{Partition: r.Partition, Sequence: r.Sequence}
-		case r.IsErased: // without its key, the event can't be found
-			f.Kind = jobtable.Erased
-		case e == nil:
-			f.Kind = jobtable.Gone
-		case e.Sequence == 0:
-			f.Kind = jobtable.Scheduled
-		case e.Sequence < 0:
-			f.Kind = jobtable.Due
-		default:
-			*f = jobtable.Fate{Partition: e.Partition, Sequence: e.Sequence}
-		}
-		if f.Sequence > 0 {
-			offsets = append(offsets, offset{f.Partition, f.Sequence})
-		}
-	}
-	return fates, sortOffsets(offsets), nil
-}
-
-// failDeadJobs marks those of the jobs as failed whose events are dead letters.
-func (g *Group) failDeadJobs(ctx context.Context, rows []*jobtable.Row) error {
-	fates, offsets, err := g.placeJobs(ctx, rows)
-	if err != nil {
-		return err
-	}
-	letters, err := g.findDeadLetters(ctx, offsets)
-	if err != nil {
-		return err
-	}
-	for i := range fates {
-		f := &fates[i]
-		letter, isDead := letters[offset{f.Partition, f.Sequence}]
-		f.Kind = jobtable.Unknown
-		if isDead {
-			f.Kind = jobtable.Dead
-			f.Reason = letter.Reason
-		}
-	}
-	_, err = jobtable.ConcludeAll(ctx, rows, fates)
-	return err
-}
-
-// findFates returns what has become of each job's event.
-func (g *Group) findFates(ctx context.Context, rows []*jobtable.Row) ([]jobtable.Fate, error) {
-	fates, offsets, err := g.placeJobs(ctx, rows)
-	if err != nil || len(offsets) == 0 {
-		return fates, err
-	}
-	stream, err := g.stream.readInfo(ctx, g.stream.client.store)
-	if err != nil {
-		return nil, err
-	}
-	info, err := g.readInfo(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if stream.ID != rows[0].StreamID || len(info.Partitions) != len(stream.Last) {
-		return nil, errGroupReplaced
-	}
-	filter, err := info.Config.Filter.parse()
-	if err != nil {
-		return nil, err
-	}
-	snapshot, err := g.readSnapshot(ctx, &info, offsets)
-	if err != nil {
-		return nil, err
-	}
-	for i := range fates {
-		f := &fates[i]
-		at := offset{f.Partition, f.Sequence}
-		pending := snapshot.pending[at]
-		letter, isDead := snapshot.deadLetters[at]
-		switch {
-		case f.Kind != jobtable.Unknown:
-		case isDead:
-			f.Kind = jobtable.Dead
-			f.Reason = letter.Reason
-		case snapshot.finished[at]:
-			facts := eventFacts{group: &info, filter: filter, isFinished: true}
-			if err := g.explainFinished(ctx, &stream, &facts, f); err != nil {
-				return nil, err
-			}
-		case at.sequence > stream.Last[at.partition]:
-			f.Kind = jobtable.Gone
-		case pending.Consumer != "":
-			f.Kind = jobtable.InFlight
-		case !pending.Until.IsZero():
-			f.Kind = jobtable.Delayed
-		default:
-			f.Kind = jobtable.Due
-		}
-	}
-	return fates, nil
-}
-
-func (g *Group) explainFinished(ctx context.Context, stream *StreamInfo, facts *eventFacts, f *jobtable.Fate) error {
-	traced, err := g.stream.readTracedAt(ctx, stream, offset{f.Partition, f.Sequence}, "")
-	if err != nil {
-		return err
-	}
-	state := concludeState(traced, facts)
-	f.IsInLog = f.Sequence >= stream.First[f.Partition]
-	switch state.State {
-	case StateFinished:
-		f.Kind = jobtable.Handled
-	case StateErased:
-		f.Kind = jobtable.Erased
-	default:
-		f.Kind = jobtable.Skipped
-		f.Reason = state.String()
-	}
-	return nil
-}
-
-// reopenJobEvents redelivers the events of jobs that are to run again, whatever the group's order.
-func (g *Group) reopenJobEvents(ctx context.Context, fates []jobtable.Fate) error {
-	offsets := make(map[store.RepairAction][]offset)
-	for _, f := range fates {
-		action := store.Replay
-		if f.Kind == jobtable.Dead {
-			action = store.Redrive
-		}
-		offsets[action] = append(offsets[action], offset{f.Partition, f.Sequence})
-	}
-	for action, list := range offsets {
-		if _, err := g.repairEvents(ctx, action, list); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// holdsLease asks the store whether this process has the event in flight.
-func (g *Group) holdsLease(ctx context.Context, e *Event) (bool, error) {
-	c := g.stream.client
-	page, err := c.store.Pending(ctx, store.PendingRequest{
-		Stream: g.stream.name, Group: g.name, AfterPartition: e.Partition, AfterSequence: e.Sequence - 1, Limit: 1,
-	})
-	if err != nil || len(page) == 0 {
-		return false, err
-	}
-	return page[0].Partition == e.Partition && page[0].Sequence == e.Sequence && page[0].Consumer == c.process, nil
-}
-
-func (g *Group) summarizeLetters(ctx context.Context) (count, lastFailedAt int64, err error) {
-	info, err := g.readInfo(store.AllowPending(ctx))
-	return info.DeadLetters, info.LastFailedAt.UnixMicro(), err
-}
-
-// listUnfinished yields the matching events that the group has yet to finish. It follows the order in which events move,
-// so it may yield an event twice, but misses none. A scheduled event has its due time as its timestamp.
-func (g *Group) listUnfinished(ctx context.Context, filter Filter, withScheduled bool) iter.Seq2[Event, error] {
-	return func(yield func(Event, error) bool) {
-		err := g.walkUnfinished(ctx, filter, withScheduled, func(e *Event) bool { return yield(*e, nil) })
-		if err != nil {
-			yield(Event{}, err)
-		}
-	}
-}
-
-func (g *Group) walkUnfinished(ctx context.Context, filter Filter, withScheduled bool, visit func(*Event) bool) error {
-	var scheduled []ScheduledEvent
-	if withScheduled {
-		for e, err := range g.stream.Scheduled(ctx, filter) {
-			if err != nil {
-				return err
-			}
-			if !jobtable.IsInserted(g.stream.name, e.ID) {
-				scheduled = append(scheduled, e)
-			}
-		}
-	}
-	info, err := g.readInfo(ctx)
-	if err != nil {
-		return err
-	}
-	own, err := info.Config.Filter.parse()
-	if err != nil {
-		return err
-	}
-	for _, e := range scheduled {
-		e.Timestamp = e.At
-		if meetsAll(own, &e.Event) && !visit(&e.Event) {
-			return nil
-		}
-	}
-	for i := range info.Partitions {
-		p := &info.Partitions[i]
-		if p.Frontier == p.Last {
-			continue
-		}
-		unfinished := filter
-		unfinished.Where = append(slices.Clone(filter.Where), Condition{"partition", "=", p.Partition}, Condition{"sequence", ">", p.Frontier})
-		events := g.stream.query(ctx, unfinished, QueryOptions{})
-		for page, err := range chunkEvents(events, jobtable.ListSize) {
-			if err != nil {
-				return err
-			}
-			progress, err := g.readProgress(ctx, &info, offsetsOfEvents(page))
-			if err != nil {
-				return err
-			}
-			finished := progress.listFinished(offsetsOfEvents(page))
-			for _, e := range page {
-				if !slices.Contains(finished, offset{e.Partition, e.Sequence}) && meetsAll(own, &e) && !visit(&e) {
-					return nil
-				}
-			}
-		}
-	}
-	return nil
-}
-
-func offsetsOfEvents(events []Event) []offset {
-	offsets := make([]offset, len(events))
-	for i := range events {
-		offsets[i] = offset{events[i].Partition, events[i].Sequence}
-	}
-	return offsets
+	warnIfJobsAreBehind(ctx, s.client.logger.With(slog.String("stream", s.name)), err)
 }
 
 // chunkEvents yields the events in pages that aren't empty.

@@ -208,25 +208,30 @@ func (s *Stream) CancelTx(ctx context.Context, tx Tx, key, name string) (cancell
 }
 
 func (s *Stream) cancelIn(ctx context.Context, in *backend, key, name string) (bool, error) {
-	if jobtable.IsInserted(s.name, name) && s.checkCall(ctx) == nil && in.findJobPool() != nil {
-		return s.cancelWithJob(ctx, in.findJobTx(), key, name)
-	}
-	return s.unschedule(ctx, in, key, name)
-}
-
-func (s *Stream) unschedule(ctx context.Context, in *backend, key, name string) (bool, error) {
 	if err := cmp.Or(s.checkScheduling(ctx), checkText("key", key, store.MaxKeyBytes), checkName("name", name)); err != nil {
 		return false, err
 	}
+	if jobtable.IsInserted(s.name, name) && in.findJobPool() != nil {
+		return s.cancelWithJob(ctx, in.findJobTx(), key, name)
+	}
+	id, err := s.unschedule(ctx, in, key, name)
+	if id != "" && !in.inTx {
+		s.followCancel(ctx, id)
+	}
+	return id != "", err
+}
+
+// unschedule returns the ID of the event, or "" if none was kept from being appended.
+func (s *Stream) unschedule(ctx context.Context, in *backend, key, name string) (id string, err error) {
 	named := []ScheduledEvent{{Name: name, Event: Event{Key: key}}}
 	var ids []string
-	err := s.withPartitions(ctx, in, func(partitions int) (err error) {
+	err = s.withPartitions(ctx, in, func(partitions int) (err error) {
 		named[0].Partition = partitionOfNamed(key, name, partitions)
 		ids, err = in.Unschedule(ctx, store.ScheduleRequest{Stream: s.name, Partitions: partitions}, named)
 		return err
 	})
 	if err != nil || len(ids) == 0 {
-		return false, err
+		return "", err
 	}
 	// The event may already be in the log, if it was rescheduled at the very moment when it was being appended.
 	named[0].ID = ids[0]
@@ -234,7 +239,10 @@ func (s *Stream) unschedule(ctx context.Context, in *backend, key, name string) 
 	if err != nil && !in.inTx { // in a transaction, the caller can still roll back the removal
 		err = fmt.Errorf("%w: the event is no longer scheduled, but the log cannot be read: %w", ErrAmbiguous, err)
 	}
-	return err == nil && len(logged) == 0, err
+	if err != nil || len(logged) > 0 {
+		return "", err
+	}
+	return ids[0], nil
 }
 
 // Scheduled returns the scheduled events that match the filter, in order of due time. If an event has no timestamp, the

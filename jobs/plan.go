@@ -2,12 +2,15 @@ package jobs
 
 import (
 	"context"
+	"iter"
 	"slices"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/match"
+	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/store"
 )
 
 // Plan is a set of jobs to cancel or to run again. It lets you show their number before you act.
@@ -102,7 +105,8 @@ func (s *selection) planCancel(ctx context.Context, withScheduled bool) (*Plan, 
 			if err != nil {
 				return nil, err
 			}
-			if r.Sequence == 0 || !isNewer(r) { // a scheduled event doesn't say when it was added
+			isRepeated := r.ID != "" && isCounted[r.ID]
+			if !isRepeated && (r.Sequence == 0 || !isNewer(r)) { // a scheduled event doesn't say when it was added
 				p.add(r)
 				p.rowless = append(p.rowless, r)
 				isCounted[r.ID] = true
@@ -179,8 +183,7 @@ func cancelRows(ctx context.Context, planned []*jobtable.Row, outcome *Outcome) 
 	return err
 }
 
-// cancelRowless gives each job a cancelled row. One that has got a row since it was counted is cancelled as usual, and an
-// erasure in between has given it one too, so the plan's copy of its data is never stored after that.
+// cancelRowless gives each job a cancelled row. One that has got a row since it was counted is cancelled as usual.
 func (p *Plan) cancelRowless(ctx context.Context, planned []*jobtable.Row, outcome *Outcome) error {
 	var rows []*jobtable.Row
 	for _, r := range planned {
@@ -196,7 +199,11 @@ func (p *Plan) cancelRowless(ctx context.Context, planned []*jobtable.Row, outco
 	if err != nil {
 		return err
 	}
-	outcome.Changed += len(rows) - len(missed)
+	added := slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return slices.Contains(missed, r) })
+	outcome.Changed += len(added)
+	if err := p.eraseIfGone(ctx, added); err != nil {
+		return err
+	}
 	var own []*jobtable.Row
 	for _, r := range missed {
 		event := r.Event(1)
@@ -208,4 +215,40 @@ func (p *Plan) cancelRowless(ctx context.Context, planned []*jobtable.Row, outco
 	}
 	outcome.skip(changedMeanwhile, len(missed)-len(own))
 	return cancelRows(ctx, own, outcome)
+}
+
+// eraseIfGone keeps a plan from bringing back the data of an event that has been erased since it was counted. An erasure
+// that comes after this check finds the row.
+func (p *Plan) eraseIfGone(ctx context.Context, added []*jobtable.Row) error {
+	for group, rows := range p.splitByGroup(added) {
+		fates, err := rheohook.Jobs.FindFates(group, ctx, rows)
+		if err != nil {
+			return err
+		}
+		var gone []*jobtable.Row
+		for i, f := range fates {
+			if f.Kind == jobtable.Erased || f.Kind == jobtable.Gone {
+				gone = append(gone, rows[i])
+			}
+		}
+		if _, err := jobtable.EditAll(ctx, gone, (*jobtable.Row).Erase); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *Plan) splitByGroup(rows []*jobtable.Row) iter.Seq2[*rheo.Group, []*jobtable.Row] {
+	byName := make(map[store.GroupName][]*jobtable.Row)
+	for _, r := range rows {
+		name := store.GroupName{Stream: r.Stream, Group: r.Group}
+		byName[name] = append(byName[name], r)
+	}
+	return func(yield func(*rheo.Group, []*jobtable.Row) bool) {
+		for name, rows := range byName {
+			if !yield(p.client.Stream(name.Stream).Group(name.Group), rows) {
+				return
+			}
+		}
+	}
 }

@@ -30,17 +30,8 @@ func (p *Plan) retryRows(ctx context.Context, planned []*jobtable.Row, outcome *
 	}
 	rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return !r.IsFinished() || r.IsErased || r.Version != versions[r.ID] })
 	outcome.skip(changedMeanwhile, len(planned)-len(rows))
-	for len(rows) > 0 {
-		first := rows[0]
-		isOfSameQueue := func(r *jobtable.Row) bool { return r.Stream == first.Stream && r.Group == first.Group }
-		var ofQueue []*jobtable.Row
-		for _, r := range rows {
-			if isOfSameQueue(r) {
-				ofQueue = append(ofQueue, r)
-			}
-		}
-		rows = slices.DeleteFunc(rows, isOfSameQueue)
-		if err := p.retryInGroup(ctx, p.client.Stream(first.Stream).Group(first.Group), ofQueue, outcome); err != nil {
+	for group, ofGroup := range p.splitByGroup(rows) {
+		if err := p.retryInGroup(ctx, group, ofGroup, outcome); err != nil {
 			return err
 		}
 	}

@@ -39,8 +39,8 @@ type Migrated struct {
 }
 
 // Migrate does for existing job tables what [New] does for its own: it upgrades them, gives their rows to their streams,
-// and records them with those streams. It finds the tables in the store's schema, and those in other schemas that have
-// jobs of its streams. Pass the names of any others. On a store without SQL, it does nothing.
+// and records them with those streams. It finds the tables in the store's schema, and those in other schemas that
+// certainly have jobs of its streams. Pass the names of any others. On a store without SQL, it does nothing.
 func (a *Admin) Migrate(ctx context.Context, tables ...string) ([]Migrated, error) {
 	migrated, err := a.migrate(ctx, tables)
 	return migrated, wrapError("migrate the job tables", err)
@@ -85,7 +85,7 @@ func (a *Admin) listTablesToMigrate(ctx context.Context, pool jobtable.Pool, nam
 	for _, table := range found {
 		isOurs := table.IsHome()
 		for i := 0; i < len(streams) && !isOurs; i++ {
-			isOurs, err = table.HasUnclaimed(ctx, streams[i].Name)
+			isOurs, err = hasOwnRows(ctx, table, streams[i].Name)
 			if err != nil && !jobtable.IsRefusal(err) {
 				return nil, err
 			}
@@ -107,6 +107,16 @@ func (a *Admin) listTablesToMigrate(ctx context.Context, pool jobtable.Pool, nam
 		}
 	}
 	return tables, nil
+}
+
+// hasOwnRows reports whether a table has unclaimed rows that no other store can have written.
+func hasOwnRows(ctx context.Context, table *jobtable.Table, stream string) (bool, error) {
+	hasRows, err := table.HasUnclaimed(ctx, stream)
+	if err != nil || !hasRows {
+		return false, err
+	}
+	hasRival, err := table.HasRival(ctx, stream)
+	return err == nil && !hasRival, err
 }
 
 // claimRows gives a table's unclaimed rows to the store's streams, and returns advice on those that remain. A stream

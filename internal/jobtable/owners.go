@@ -86,9 +86,9 @@ func (t *Table) ListUnclaimed(ctx context.Context) (map[string][]string, error) 
 	return groups, err
 }
 
-// hasRival reports whether another store may have written rows for a stream of this name. A store in another schema that
+// HasRival reports whether another store may have written rows for a stream of this name. A store in another schema that
 // has a job table of the same name beside it uses that one.
-func (t *Table) hasRival(ctx context.Context, stream string) (bool, error) {
+func (t *Table) HasRival(ctx context.Context, stream string) (bool, error) {
 	entries, err := readCatalog(ctx, t.pool, false)
 	if err != nil {
 		return false, err
@@ -116,7 +116,7 @@ func (t *Table) hasRival(ctx context.Context, stream string) (bool, error) {
 // rows whose events the stream has.
 func (t *Table) Claim(ctx context.Context, stream *Stream, findLogged func([]*Row) ([]*Row, error)) error {
 	const pageSize = 5 * ListSize
-	hasRival, err := t.hasRival(ctx, stream.Name)
+	hasRival, err := t.HasRival(ctx, stream.Name)
 	if err != nil {
 		return err
 	}
