@@ -31,6 +31,11 @@ func TestCostsStayFlat(t *testing.T) {
 			t.Run("scattered failures", func(t *testing.T) {
 				checkScatteredFailures(t, newShop(t, store, program, map[size]int{partitions: 1, streams: 1, groups: 1, events: 2}))
 			})
+			if store == "postgresql" || store == "mysql" || store == "sqlite" {
+				t.Run("jobs", func(t *testing.T) {
+					checkJobs(t, newShop(t, store, program, map[size]int{partitions: 1, streams: 1, groups: 1}))
+				})
+			}
 			t.Run("sizes", func(t *testing.T) { checkStore(t, store, program) })
 		})
 	}

@@ -52,6 +52,8 @@ type database struct {
 	insertOrders func(from, to int)
 	// inTx runs a transaction. It is nil if the store has none.
 	inTx func(ctx context.Context, run func(rheo.Tx) error) error
+	// openJobs returns a group's job table. It is nil if the store can't have one.
+	openJobs func(*rheo.Group) jobTable
 }
 
 // databases has the stores by their name in docs/costs.md, in lower case.
@@ -113,7 +115,11 @@ func openSQLite(t *testing.T, c *clock) database {
 	s := sqlitestore.New(db, &sqlitestore.Options{Clock: c})
 	closeAtEnd(t, s)
 	check(t, s.EnsureSchema(t.Context()))
-	return database{store: s, url: "sqlite:" + file, inTx: runSQLTx(db, func(tx *sql.Tx) rheo.Tx { return sqlitestore.SQLTx(tx) })}
+	return database{
+		store: s, url: "sqlite:" + file,
+		inTx:     runSQLTx(db, func(tx *sql.Tx) rheo.Tx { return sqlitestore.SQLTx(tx) }),
+		openJobs: openJobsWith(t, rheo.NewTransactor(db, db.BeginTx, nil)),
+	}
 }
 
 var bytesRead = regexp.MustCompile(`rchar: (\d+)`)
@@ -178,6 +184,7 @@ func openPostgres(t *testing.T, c *clock) database {
 		inTx: func(ctx context.Context, run func(rheo.Tx) error) error {
 			return pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error { return run(pgstore.PgxTx(tx)) })
 		},
+		openJobs: openJobsWith(t, pgstore.NewTransactor(pool)),
 	}
 }
 
@@ -243,6 +250,7 @@ func openMySQL(t *testing.T, c *clock) database {
 		countRows: func() int64 { return countMySQLRows(t, admin) },
 		analyze:   func() { analyzeMySQL(t, admin) },
 		inTx:      runSQLTx(db, func(tx *sql.Tx) rheo.Tx { return mysqlstore.SQLTx(tx) }),
+		openJobs:  openJobsWith(t, rheo.NewTransactor(db, db.BeginTx, nil)),
 	}
 }
 

@@ -48,6 +48,8 @@ func (b *testbed) convertCopy() {
 	for _, block := range docpages.Parse("CHANGELOG.md", string(changelog)).Blocks {
 		if strings.HasPrefix(block.Text, title) {
 			b.exec(strings.ReplaceAll(block.Text, "'exports", "'old"))
+			_, err := b.admin().Migrate(b.t.Context())
+			must(b.t, err)
 			return
 		}
 	}

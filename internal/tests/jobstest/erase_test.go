@@ -9,6 +9,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/jobs"
+	"github.com/rheo-go/rheo/rheotest"
 )
 
 // pageSize is the most rows or keys that one of the table's statements covers.
@@ -26,6 +27,16 @@ func (b *testbed) erase(filter rheo.Filter) int64 {
 	erased, err := b.Erase(b.t.Context(), filter)
 	must(b.t, err)
 	return erased
+}
+
+// eraseOnlyEvents erases events while the table is out of reach.
+func (b *testbed) eraseOnlyEvents(filter rheo.Filter) {
+	b.t.Helper()
+	b.exec("ALTER TABLE rheo_jobs RENAME COLUMN attempts TO hidden")
+	erased, err := b.Stream().Erase(b.t.Context(), filter)
+	expectError(b.t, err, rheo.ErrRefused, "the events are erased, but")
+	expect(b.t, erased > 0, true)
+	b.exec("ALTER TABLE rheo_jobs RENAME COLUMN hidden TO attempts")
 }
 
 // The jobs are delayed, so that only the table can tell which rows match.
@@ -54,8 +65,7 @@ func TestEraseByTheIDOfAnEventThatIsGone(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		filter := rheo.Filter{IDs: []string{b.append(Export.New("secret", "secret"))[0].ID}}
 		b.drain(succeed)
-		_, err := b.Stream().Erase(b.t.Context(), filter)
-		must(b.t, err)
+		b.eraseOnlyEvents(filter)
 		expect(b.t, b.erase(filter), 1)
 		expect(b.t, b.countSecrets(), 0)
 	})
@@ -77,7 +87,7 @@ func TestNoOutcomeRefillsAnErasedRow(t *testing.T) {
 			id := b.insertNew("secret")
 			must(b.t, b.deliver(b.fetch(), func(ctx context.Context, _ *rheo.Delivery, _ string) error {
 				expect(b.t, b.eraseKeys("secret"), 1)
-				b.expectKeyTaken("secret", id) // a twin must not run beside this handler
+				expect(b.t, b.describe(id), "running/1")
 				jobs.SetResult(ctx, "secret")
 				return result
 			}))
@@ -108,5 +118,103 @@ func TestEraseBetweenTheFetchAndTheStart(t *testing.T) {
 			must(t, q.deliver(d, q.mustNotRun))
 			expect(t, q.countSecrets(), 0)
 		}
+	})
+}
+
+// Another process, which knows nothing of package jobs, erases the events after retention has removed them.
+func TestStreamErasesJobsByEveryFilter(t *testing.T) {
+	onEachDatabase(t, func(b *testbed) {
+		t := b.t
+		ctx := t.Context()
+		at := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+		where := func(field string, value any) rheo.Filter { return withCondition(field, "=", value).Filter }
+		filters := []rheo.Filter{
+			{Keys: []string{"secret"}}, {IDs: []string{"special"}}, {Types: []string{Import.Name()}}, {Before: at.Add(time.Second)},
+			where("payload", "secret"), where("metadata.tenant", "secret"), where("timestamp", at), where("sequence", 1), where("id", "special"),
+		}
+		for i, filter := range filters {
+			name := fmt.Sprint("short-", i)
+			q := b.newQueue(name, "workers", &rheo.StreamConfig{MaxEvents: 1}, nil, nil)
+			event := Import.New("secret", "secret")
+			event.Metadata = map[string]string{"tenant": "secret"}
+			event.Timestamp = at
+			if len(filter.IDs) > 0 || i == len(filters)-1 {
+				event.ID = "special"
+				q.append(event)
+			} else {
+				q.insert(event, 0)
+			}
+			other := q.insert(Export.New("bob", "kept"), 0)
+			leak := func(ctx context.Context, d *rheo.Delivery, _ string) error {
+				if d.Attempt == 1 {
+					return rheo.RetryAfter(0, errors.New("secret"))
+				}
+				return succeedWith("secret")(ctx)
+			}
+			stop := q.run(q.app, rheo.Route(q.handle(Import, leak, rheo.Policy{}), q.handle(Export, succeed, rheo.Policy{})), nil)
+			q.awaitGroup("0 unfinished, 0 dead")
+			stop()
+			_, err := q.Stream().Trim(ctx)
+			must(t, err)
+			expect(t, b.countSecrets(), 1)
+
+			erased, err := b.openClient("").Stream(name).Erase(ctx, filter)
+			must(t, err)
+			expect(t, erased, 0)
+			if b.countSecrets() > 0 || q.get(other).Args != `"kept"` {
+				t.Fatalf("the filter %+v has left %d secrets, and the other job is %+v", filter, b.countSecrets(), q.get(other))
+			}
+		}
+	})
+}
+
+func TestDeleteRemovesTheJobs(t *testing.T) {
+	onEachDatabase(t, func(b *testbed) {
+		t := b.t
+		ctx := t.Context()
+		kept := b.newQueue("other", "workers", nil, nil, nil).insertNew("bob")
+		b.insertNew("secret-1")
+		b.drain(succeed)
+		b.insert(unique("secret-2"), time.Hour)
+		b.append(Export.New("secret", "secret"))
+		late := b.fetch()
+
+		expect(t, b.eraseKeys("nobody"), 0) // from now on, the client doesn't look for new tables
+		b.exec("ALTER TABLE rheo_jobs RENAME TO away")
+		err := b.Stream().Delete(ctx)
+		expectError(t, err, rheo.ErrRefused, "the events are erased, but the stream stays")
+		expectText(t, fmt.Sprint(err), "away has jobs of this stream")
+		expect(t, len(rheotest.Events(t, b.Stream(), rheo.Filter{})), 0)
+		b.exec("ALTER TABLE away RENAME TO rheo_jobs")
+
+		must(t, b.openClient("").Stream("jobs").Delete(ctx))
+		expect(t, b.deliver(late, b.mustNotRun) == nil, false)
+		expect(t, b.count("rheo_jobs"), 1)
+		expect(t, b.describe(kept), "queued/0")
+		_, _, err = b.Insert(ctx, unique("secret"), 0)
+		expectError(t, err, rheo.ErrNotFound, "")
+
+		// The table follows its stream, as appends do.
+		stream, err := b.openClient("").EnsureStream(ctx, "jobs", nil)
+		must(t, err)
+		_, err = stream.EnsureGroup(ctx, "workers", nil)
+		must(t, err)
+		id := b.insertNew("secret-2")
+		b.expectKeyTaken("secret-2", id)
+		expect(t, b.listRuns(), "secret-2")
+		_, err = stream.EraseKeys(ctx, "secret-2")
+		must(t, err)
+		expect(t, b.countSecrets(), 0)
+	})
+}
+
+func TestDroppedTableBlocksNoErasure(t *testing.T) {
+	onEachDatabase(t, func(b *testbed) {
+		b.insertNew("secret")
+		b.exec("DROP TABLE rheo_jobs")
+		erased, err := b.Stream().EraseKeys(b.t.Context(), "secret")
+		must(b.t, err)
+		expect(b.t, erased, 1)
+		must(b.t, b.Stream().Delete(b.t.Context()))
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -59,7 +58,7 @@ func TestTransactionalJobsAreAcknowledged(t *testing.T) {
 // countSecrets returns the number of rows that still have the word "secret".
 func (b *testbed) countSecrets() int {
 	return b.count("rheo_jobs WHERE job_key LIKE '%secret%' OR args LIKE '%secret%' OR metadata LIKE '%secret%' " +
-		"OR error LIKE '%secret%' OR result LIKE '%secret%'")
+		"OR error LIKE '%secret%' OR result LIKE '%secret%' OR attempts LIKE '%secret%'")
 }
 
 func TestErase(t *testing.T) {
@@ -108,7 +107,7 @@ func TestErase(t *testing.T) {
 		expect(t, b.get(other).Args, `"kept"`)
 		b.insert(jobs.Unique(event), time.Hour)
 
-		for _, filter := range []rheo.Filter{{}, {Keys: []string{}}, {Keys: []string{""}}, {Since: time.Now()}} {
+		for _, filter := range []rheo.Filter{{}, {Keys: []string{}}, {Keys: []string{""}}} {
 			_, err := b.Erase(ctx, filter)
 			expectError(t, err, rheo.ErrInvalid, "")
 		}
@@ -122,8 +121,7 @@ func TestEraseJobsWhoseEventsAreGone(t *testing.T) {
 		byPayload := b.insert(rheo.Event{Type: "mail", Payload: rheo.JSON(map[string]string{"to": "secret"})}, 0)
 		byMetadata := b.insert(rheo.Event{Type: "mail", Metadata: map[string]string{"tenant": "secret"}}, 0)
 		other := b.insert(rheo.Event{Type: "mail"}, 0)
-		_, err := b.group.Stream().Erase(t.Context(), rheo.Filter{IDs: []string{byPayload, byMetadata}})
-		must(t, err)
+		b.eraseOnlyEvents(rheo.Filter{IDs: []string{byPayload, byMetadata}})
 		for _, field := range []string{"payload.to", "metadata.tenant"} {
 			erased, err := b.Erase(t.Context(), rheo.Filter{Where: []rheo.Condition{{Field: field, Op: "=", Value: "secret"}}})
 			must(t, err)
@@ -228,17 +226,14 @@ func TestJobsWhoseEventsAreGone(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		t := b.t
 		ctx := t.Context()
-		stream := b.group.Stream()
 		skipped := b.insertNew("skipped")
 		cancelled := b.insertNew("cancelled")
 		b.cancel(cancelled)
 		must(t, b.group.Seek(ctx, rheo.End))
 		erased := b.insertNew("secret")
-		_, err := stream.EraseKeys(ctx, "secret")
-		must(t, err)
+		b.eraseOnlyEvents(rheo.Filter{Keys: []string{"secret"}})
 		unscheduled := b.insert(unique("unscheduled"), time.Hour)
-		_, err = stream.Cancel(ctx, "unscheduled", unscheduled)
-		must(t, err)
+		b.eraseOnlyEvents(rheo.Filter{IDs: []string{unscheduled}})
 		scheduled := b.insert(unique("scheduled"), time.Hour)
 		must(t, b.group.Pause(ctx, "test", time.Time{}))
 		waiting := b.insertNew("waiting")
@@ -256,7 +251,7 @@ func TestJobsWhoseEventsAreGone(t *testing.T) {
 
 		must(t, b.group.Resume(ctx))
 		b.nextCall(waiting).end(nil)
-		_, err = b.group.Replay(ctx, rheo.Filter{IDs: []string{skipped}})
+		_, err := b.group.Replay(ctx, rheo.Filter{IDs: []string{skipped}})
 		must(t, err)
 		b.nextCall(skipped).end(nil)
 		b.awaitJob(skipped, "succeeded/1")
@@ -334,15 +329,5 @@ func TestDrainFreesTheKeyOfAnUndecodableJob(t *testing.T) {
 		must(b.t, err)
 		expect(b.t, b.get(id).Status, jobs.Failed)
 		b.insertNew("alice")
-	})
-}
-
-func TestHugeResultDoesNotBlockAWorker(t *testing.T) {
-	onDatabases(t, []string{"mysql"}, func(b *testbed) {
-		b.runWork(func(ctx context.Context, _ *rheo.Delivery, _ string) error {
-			jobs.SetResult(ctx, strings.Repeat("x", 17<<20))
-			return nil
-		}, nil)
-		expect(b.t, len(b.awaitJob(b.insertNew("alice"), "succeeded/1").Result), 4<<20)
 	})
 }

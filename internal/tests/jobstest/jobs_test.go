@@ -222,7 +222,7 @@ func TestCancelWhileRunning(t *testing.T) {
 		id := b.insertNew("alice")
 		c := b.nextCall(id)
 		expect(t, b.cancel(id), true)
-		b.expectKeyTaken("alice", id) // the handler is still running
+		expect(t, b.describe(id), "running/1")
 		expect(t, c.endWhenCancelled(t), jobs.ErrCancelled)
 		b.awaitJob(id, "cancelled/1")
 

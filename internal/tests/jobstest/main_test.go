@@ -296,6 +296,8 @@ func (b *testbed) newQueue(stream, group string, streamConfig *rheo.StreamConfig
 	return &other
 }
 
+func (b *testbed) admin() *jobs.Admin { return jobs.NewAdmin(b.group.Stream().Client()) }
+
 func (b *testbed) exec(statement string) {
 	b.t.Helper()
 	_, err := b.db.ExecContext(b.t.Context(), statement)

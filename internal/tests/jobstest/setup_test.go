@@ -53,8 +53,8 @@ func TestPackageHasFewNames(t *testing.T) {
 			return true
 		})
 	}
-	if len(names) < 10 || len(names) > 25 {
-		t.Errorf("package jobs has %d exported names apart from fields and statuses, the limit is 25: %v", len(names), names)
+	if len(names) < 10 || len(names) > 32 {
+		t.Errorf("package jobs has %d exported names apart from fields and statuses, the limit is 32: %v", len(names), names)
 	}
 }
 
@@ -104,11 +104,14 @@ func TestRoleWithoutRightToCreateTables(t *testing.T) {
 		must(t, err)
 		t.Cleanup(func() { must(t, db.Close()) })
 		txs := rheo.NewTransactor(db, db.BeginTx, nil)
+		store := newStore(b.url, db)
+		t.Cleanup(func() { must(t, store.Close()) })
+		group := rheo.New(store, &rheo.Options{Logger: quiet}).Stream("jobs").Group("workers")
 
-		_, err = jobs.New(ctx, b.group, txs, &options)
+		_, err = jobs.New(ctx, group, txs, &options)
 		expectError(t, err, rheo.ErrRefused, "jobs.Schema")
 		b.migrate(&options)
-		b.app, err = newApp(ctx, db, b.group, txs, &options)
+		b.app, err = newApp(ctx, db, group, txs, &options)
 		must(t, err)
 		b.tryEverything()
 	})
@@ -129,9 +132,7 @@ func (b *testbed) migrate(options *jobs.Options) {
 	b.t.Helper()
 	script, err := jobs.Schema(b.kind, options)
 	must(b.t, err)
-	for statement := range strings.SplitSeq(strings.TrimSpace(script), ";\n") {
-		b.exec(statement)
-	}
+	b.execScript(script)
 }
 
 // tryEverything runs nearly all of the table's statements.

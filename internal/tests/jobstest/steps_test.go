@@ -54,27 +54,28 @@ func (b *testbed) removeOld(age time.Duration) int64 {
 	return removed
 }
 
-// interrupter calls a function before the first statement that contains a text.
+// interrupter calls a function before the first batch that contains a text, once a job's row has been read.
 type interrupter struct {
+	statementLog
 	text string
 	do   func()
 }
 
-func (i interrupter) TraceQueryStart(ctx context.Context, _ *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
-	if strings.Contains(data.SQL, i.text) {
-		i.do()
+func (i *interrupter) TraceBatchStart(ctx context.Context, _ *pgx.Conn, data pgx.TraceBatchStartData) context.Context {
+	for _, query := range data.Batch.QueuedQueries {
+		if strings.Contains(query.SQL, i.text) && i.count(`FROM "rheo_jobs" +WHERE id IN`) > 0 {
+			i.do()
+		}
 	}
 	return ctx
 }
-
-func (interrupter) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
 
 // interruptBefore returns a testbed for another process on PostgreSQL.
 func (b *testbed) interruptBefore(text string, do func()) *testbed {
 	b.t.Helper()
 	config, err := pgxpool.ParseConfig(b.url)
 	must(b.t, err)
-	config.ConnConfig.Tracer = interrupter{text, sync.OnceFunc(do)}
+	config.ConnConfig.Tracer = &interrupter{text: text, do: sync.OnceFunc(do)}
 	other := *b
 	other.app = b.keep(openPgx(b.t.Context(), config, nil))
 	return &other
@@ -84,7 +85,7 @@ func (b *testbed) interruptBefore(text string, do func()) *testbed {
 func TestStartLosesARace(t *testing.T) {
 	onDatabases(t, []string{"postgres"}, func(b *testbed) {
 		t := b.t
-		const takeOver = "unique_key = $7"
+		const takeOver = `UPDATE "rheo_jobs"`
 		var worker *testbed
 		var d *rheo.Delivery
 
@@ -94,7 +95,7 @@ func TestStartLosesARace(t *testing.T) {
 		b.exec("UPDATE rheo_jobs SET status = 'running'") // as after a crash
 		expect(t, worker.deliver(d, b.mustNotRun) == nil, false)
 
-		worker = b.interruptBefore(takeOver, func() { b.exec("UPDATE rheo_jobs SET status = 'succeeded', version = 1") })
+		worker = b.interruptBefore(takeOver, func() { b.exec("UPDATE rheo_jobs SET status = 'succeeded', version = 1, revision = 1") })
 		b.insertNew("finished")
 		d = worker.fetch()
 		b.exec("UPDATE rheo_jobs SET status = 'running'")
@@ -160,7 +161,7 @@ func TestCompleteTxOfAReplacedRun(t *testing.T) {
 		must(t, err)
 		id := b.insertNew("alice")
 		err = b.deliver(b.fetch(), func(ctx context.Context, _ *rheo.Delivery, _ string) error {
-			b.exec("UPDATE rheo_jobs SET version = 1") // as the start of another run does
+			b.exec("UPDATE rheo_jobs SET version = 1, revision = 1") // as the start of another run does
 			err := txs.Run(ctx, func(tx *sql.Tx) error { return table.CompleteTx(ctx, tx) })
 			expectError(t, err, rheo.ErrStaleLease, "another run")
 			return nil
@@ -281,7 +282,7 @@ func TestRemoveOldKeepsAKeyThatIsTakenAgain(t *testing.T) {
 				removed <- err
 			}()
 			waitFor(t, "1", func() string {
-				return fmt.Sprint(b.count("information_schema.processlist WHERE db = database() AND info LIKE 'DELETE%rheo_jobs_keys%'"))
+				return fmt.Sprint(b.count("information_schema.processlist WHERE db = database() AND id <> connection_id() AND info LIKE '%DELETE%rheo_jobs_keys%'"))
 			})
 			return err
 		}))
