@@ -30,25 +30,33 @@ func (a *app) completeArgument(cmd *cobra.Command, args []string, _ string) ([]s
 	default:
 		return nil, noFiles
 	}
+	return a.completeFromStore(cmd, func(ctx context.Context, c *connection) (names []string) {
+		if wanted == "STREAM" {
+			streams, _ := c.Streams(ctx)
+			for i := range streams {
+				names = append(names, streams[i].Name)
+			}
+			return names
+		}
+		groups, _ := c.Stream(args[0]).Groups(ctx)
+		for i := range groups {
+			names = append(names, groups[i].Name)
+		}
+		return names
+	})
+}
+
+// completeFromStore offers the names that list returns, or none if the store fails.
+func (a *app) completeFromStore(cmd *cobra.Command, list func(context.Context, *connection) []string) ([]string, cobra.ShellCompDirective) {
 	a.logLevel = slog.LevelError
 	a.watch = false
 	a.watchInterval = 0
 	ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 	defer cancel()
 	var names []string
-	_ = a.withStore(ctx, func(c *connection) error { // on failure, just offer no names
-		if wanted == "STREAM" {
-			streams, err := c.Streams(ctx)
-			for i := range streams {
-				names = append(names, streams[i].Name)
-			}
-			return err
-		}
-		groups, err := c.Stream(args[0]).Groups(ctx)
-		for i := range groups {
-			names = append(names, groups[i].Name)
-		}
-		return err
+	_ = a.withStore(ctx, func(c *connection) error {
+		names = list(ctx, c)
+		return nil
 	})
-	return names, noFiles
+	return names, cobra.ShellCompDirectiveNoFileComp
 }

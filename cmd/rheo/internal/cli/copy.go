@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -31,7 +30,7 @@ progress in the stream rheo-copy-NAME of the target store. Until step 3 has
 succeeded, a paused group keeps retention from removing events from the source.
 
 Events get new sequence numbers, so saved positions are not valid in the new
-stream.`
+stream. If the stream has jobs, their records are not copied.`
 
 type copyCommand struct {
 	app             *app
@@ -92,6 +91,7 @@ func (c *copyCommand) run(ctx context.Context, from *connection, stream string) 
 		}
 		defer func() { err = errors.Join(err, to.close()) }()
 	}
+	c.app.noteJobsLeftBehind(ctx, from.Stream(stream), "copy")
 	stop := c.showProgress(stream)
 	c.options.Logger = c.app.newLogger()
 	result, err := operation(ctx, from.store, to.store, stream, &c.options)
@@ -159,8 +159,5 @@ func describeCounts(r *rheocopy.Result) string {
 			texts = append(texts, countOf(count.n, count.thing))
 		}
 	}
-	if last := len(texts) - 1; last > 0 {
-		return strings.Join(texts[:last], ", ") + " and " + texts[last]
-	}
-	return texts[0]
+	return joinWithAnd(texts)
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"iter"
 	"strings"
 	"time"
@@ -37,25 +36,9 @@ type timeDifference struct{ missed, extra int }
 func (f *deadLetterFilter) addFlags(cmd *cobra.Command) {
 	addReason(cmd, &f.reason)
 	addFilter(cmd, &f.event)
-	cmd.Flags().Var(newFailureTimeFlag(&f.event.FailedSince), "failed-since", "dead letters that failed since this time, such as 1h")
-	cmd.Flags().Var(newFailureTimeFlag(&f.event.FailedBefore), "failed-before", "dead letters that failed before this time")
-	where := cmd.Flags().Lookup("where")
-	parser := where.Value
-	where.Value = textFlag{parser.Type(), func(text string) error {
-		f.conditions = append(f.conditions, text)
-		return parser.Set(text)
-	}}
-}
-
-// newFailureTimeFlag refuses the zero time, which would count as no limit and select every dead letter.
-func newFailureTimeFlag(to *time.Time) textFlag {
-	return textFlag{"TIME", func(text string) (err error) {
-		*to, err = parseTime(text)
-		if err == nil && to.IsZero() {
-			return errors.New("must be a time such as 2018-02-01, or 1h for an hour ago")
-		}
-		return err
-	}}
+	cmd.Flags().Var(newNonZeroTimeFlag(&f.event.FailedSince), "failed-since", "dead letters that failed since this time, such as 1h")
+	cmd.Flags().Var(newNonZeroTimeFlag(&f.event.FailedBefore), "failed-before", "dead letters that failed before this time")
+	keepConditions(cmd, &f.conditions)
 }
 
 func addReason(cmd *cobra.Command, to *string) {
@@ -120,31 +103,14 @@ func (f *deadLetterFilter) byFailureTime() *deadLetterFilter {
 	return &other
 }
 
-// formatFlags returns the selection as quoted words for a suggested command. Its times are absolute, so that the command
-// still covers the same period when the user runs it after deploying a fix.
-func (f *deadLetterFilter) formatFlags() (words []string) {
-	add := func(flag string, values ...string) {
-		for _, value := range values {
-			words = append(words, flag, quoteWord(value))
-		}
-	}
-	addTime := func(flag string, t time.Time) {
-		if !t.IsZero() {
-			add(flag, t.UTC().Format(time.RFC3339Nano))
-		}
-	}
-	add("--id", f.event.IDs...)
-	add("--key", f.event.Keys...)
-	add("--type", f.event.Types...)
-	add("--where", f.conditions...)
+// formatFlags returns the selection as quoted words for a suggested command.
+func (f *deadLetterFilter) formatFlags() []string {
+	words := formatSelection(&f.event, f.conditions)
 	if f.reason != "" {
-		add("--reason", f.reason)
+		words = append(words, "--reason", quoteWord(f.reason))
 	}
-	addTime("--since", f.event.Since)
-	addTime("--before", f.event.Before)
-	addTime("--failed-since", f.event.FailedSince)
-	addTime("--failed-before", f.event.FailedBefore)
-	return words
+	words = appendTimeFlag(words, "--failed-since", f.event.FailedSince)
+	return appendTimeFlag(words, "--failed-before", f.event.FailedBefore)
 }
 
 // noteFailureTimes tells the user if the time of failure would have selected other dead letters than --since and

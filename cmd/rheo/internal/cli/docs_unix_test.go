@@ -163,7 +163,7 @@ func TestDocsCommandsExist(t *testing.T) {
 			}
 		}
 	}
-	for _, wrong := range []string{"lags", "group infos a b", "--store a lag --colour"} {
+	for _, wrong := range []string{"lags", "group infos a b", "--store a lag --colour", "jobs shows ID", "jobs exports --state failed"} {
 		if checkDocCommand(strings.Fields(wrong)) == nil {
 			t.Errorf("rheo %s passes the check", wrong)
 		}
@@ -192,10 +192,14 @@ func checkDocCommand(words []string) error {
 		return err
 	}
 	cmd.InitDefaultHelpFlag()
+	takesStream := strings.Contains(cmd.Use, "STREAM") // "rheo jobs" has both subcommands and an argument
+	if takesStream && cmd.HasSubCommands() && cmd.ParseFlags(rest) == nil {
+		return cmd.ValidateArgs(cmd.Flags().Args())
+	}
 	for _, word := range rest {
 		flag, isFlag := strings.CutPrefix(word, "--")
 		flag, _, _ = strings.Cut(flag, "=")
-		isCommand := cmd.HasSubCommands() && regexp.MustCompile(`^[a-z][a-z-]*$`).MatchString(word)
+		isCommand := cmd.HasSubCommands() && !takesStream && regexp.MustCompile(`^[a-z][a-z-]*$`).MatchString(word)
 		if isCommand || isFlag && cmd.Flag(flag) == nil {
 			return fmt.Errorf("%s has no %s", cmd.CommandPath(), word)
 		}

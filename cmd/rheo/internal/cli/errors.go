@@ -59,6 +59,11 @@ func (a *app) printError(err error) {
 	a.printNote("rheo: %s", strings.ReplaceAll(text, "\n\t", "\n"))
 }
 
+// describeError returns an error as one line, for use inside a sentence.
+func (a *app) describeError(err error) string {
+	return formatText(shortenMessage(a.hidePasswords(strings.TrimPrefix(err.Error(), "rheo: "))))
+}
+
 // messagePart matches a quoted string or a word.
 var messagePart = regexp.MustCompile(`"(?:\\.|[^"\\\n])*"|\S+`)
 

@@ -18,6 +18,7 @@ const exportHelp = `Writes the events of a stream to FILE, or to standard output
 event is a line of JSON, and the file is compressed with gzip, whatever its
 name. Additional lines contain only the field "scheduled" with a scheduled
 event, or "erased" with the ID of an erased one. "rheo import" reads the file.
+If the stream has jobs, their records are not exported.
 
 FILE changes only when the export is complete. It keeps its mode and owner, and
 a new one gets mode 0600. FILE may be a link or a named pipe.
@@ -49,6 +50,9 @@ func (a *app) newExportCommand() *cobra.Command {
 				bar.hide()
 				if err == nil && r.Events == 0 {
 					a.explainNoMatch(ctx, c.Stream(args[0]), options.Filter)
+				}
+				if err == nil {
+					a.noteJobsLeftBehind(ctx, c.Stream(args[0]), "export")
 				}
 				if err != nil || file == "-" {
 					return err

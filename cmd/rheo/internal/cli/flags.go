@@ -240,6 +240,16 @@ func hasFilter(cmd *cobra.Command) bool {
 	return slices.ContainsFunc([]string{"id", "key", "type", "since", "before", "where"}, cmd.Flags().Changed)
 }
 
+// keepConditions also saves the values of --where as the user typed them, for suggested commands.
+func keepConditions(cmd *cobra.Command, to *[]string) {
+	where := cmd.Flags().Lookup("where")
+	parser := where.Value
+	where.Value = textFlag{parser.Type(), func(text string) error {
+		*to = append(*to, text)
+		return parser.Set(text)
+	}}
+}
+
 type whereFlag struct{ to *[]rheo.Condition }
 
 func (f whereFlag) String() string { return "" }

@@ -303,7 +303,8 @@ unfinished events, and "beginning" starts over.
 
 Consumers lose their leases on the group's in-flight events. Dead letters after
 the position are removed, because their events are delivered again. To redeliver
-only some events, use "rheo replay".
+only some events, use "rheo replay". Jobs that have succeeded or were cancelled
+do not run again; use "rheo jobs retry" for those.
 
 To rebuild a table, pause the group and seek before you empty the table, because
 the question tells you if retention has removed events that you would need.
@@ -347,6 +348,9 @@ func (a *app) confirmSeek(ctx context.Context, group *rheo.Group, position rheo.
 		return err
 	}
 	a.noteRemovedAfter(ctx, group.Stream(), position)
+	if position != rheo.End && runsJobs(ctx, group) {
+		a.printNote(finishedJobsRule)
+	}
 	if confirmed {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"log/slog"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -31,6 +32,10 @@ For an upgrade, add --after with the version that your database has. With
 fail if they cannot get a lock quickly, so that they do not block your service;
 run them again later. On PostgreSQL, let your tool commit after each statement.
 
+The command also upgrades the job tables that an older version of Rheo created.
+If it does not find yours, name it with --job-table. A job table has a script of
+its own, which --print prints instead of the store's if you add --job-table.
+
 --index payload also creates an index for the payload and the metadata. It makes
 queries that compare them with = faster, and appends slower: by about a third on
 PostgreSQL. Only PostgreSQL and MongoDB support it.`
@@ -39,8 +44,9 @@ func (a *app) newMigrateCommand() *cobra.Command {
 	var printOnly bool
 	var index string
 	var after int
+	var jobTables []string
 	var cmd *cobra.Command
-	cmd = a.newCommand("migrate [--print [--after VERSION]] [--index payload]", "Prepare a store, or print its schema", cobra.NoArgs,
+	cmd = a.newCommand("migrate [--print [--after VERSION]] [flags]", "Prepare a store, or print its schema", cobra.NoArgs,
 		func(ctx context.Context, _ []string) error {
 			kind, r, err := a.findStoreKind(a.storeURL(), migrating)
 			if err != nil {
@@ -52,31 +58,45 @@ func (a *app) newMigrateCommand() *cobra.Command {
 				return usagef("%s: has no index for the payload; only postgres and mongodb have one", r.scheme)
 			case after != 0 && !printOnly:
 				return usagef("--after needs --print; without it, rheo migrate finds the version itself")
+			case len(jobTables) > 0 && kind.jobDatabase == "":
+				return usagef("%s: has no job tables; only postgres, mysql and sqlite have them", r.scheme)
+			case slices.Contains(jobTables, ""):
+				return usagef("--job-table has no value; is a shell variable not set?")
+			case printOnly && len(jobTables) > 0 && (r.payloadIndex || cmd.Flags().Changed("after")):
+				return usagef("--print with --job-table prints only that table's script, so leave out --after and --index")
+			case printOnly && len(jobTables) > 0:
+				return a.printJobUpgrades(kind, r, jobTables)
 			case printOnly:
 				// SQLite's migrations cannot skip what is already applied, so --after 0 also gets the baseline there.
 				r.wantsBaseline = after == 0 && (!cmd.Flags().Changed("after") || r.scheme == "sqlite")
 				return a.printSchema(kind, r, after)
 			}
-			return a.migrateStore(ctx, kind, r)
+			return a.migrateStore(ctx, kind, r, jobTables)
 		})
 	cmd.Long = migrateHelp
 	cmd.Flags().BoolVar(&printOnly, "print", false, "print the schema and change nothing")
 	cmd.Flags().IntVar(&after, "after", 0, "with --print, print the migrations after this `VERSION`")
+	cmd.Flags().StringArrayVar(&jobTables, "job-table", nil, "upgrade the job table with this `NAME`; can be repeated")
 	addChoice(cmd, &index, "index", []string{"payload"}, "also create this index")
 	return cmd
 }
 
-func (a *app) migrateStore(ctx context.Context, kind storeKind, r request) error {
+func (a *app) migrateStore(ctx context.Context, kind storeKind, r request, jobTables []string) error {
 	began := time.Now()
 	c, err := a.connectTo(ctx, kind, r)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(a.printAdvice(ctx, c), c.close()); err != nil {
+	adviceErr := a.printAdvice(ctx, c)
+	tables, jobsErr := a.migrateJobTables(ctx, c, jobTables)
+	if err := errors.Join(adviceErr, jobsErr, c.close()); err != nil {
 		return err
 	}
-	return a.printResult(map[string]any{"store": a.hidePasswords(r.url), "ready": true},
-		"the store %s is ready (%s)", a.hidePasswords(r.url), formatDuration(time.Since(began)))
+	result := map[string]any{"store": a.hidePasswords(r.url), "ready": true}
+	if len(tables) > 0 {
+		result["job_tables"] = tables
+	}
+	return a.printResult(result, "the store %s is ready (%s)", a.hidePasswords(r.url), formatDuration(time.Since(began)))
 }
 
 // settingsLogger returns the logger for a store's warnings about its settings. During migrate it discards them, because
@@ -115,13 +135,20 @@ func (a *app) printSchema(kind storeKind, r request, after int) (err error) {
 	if err != nil {
 		return err
 	}
+	if !r.wantsBaseline && kind.jobDatabase != "" {
+		defer a.suggest("A job table of an older version has a script of its own", "migrate", nil, "--print", "--job-table", "rheo_jobs")
+	}
+	return a.printScript(r, schema)
+}
+
+func (a *app) printScript(r request, schema string) error {
 	if a.json {
 		return writeJSON(a.stdout, map[string]string{"store": a.hidePasswords(r.url), "schema": schema})
 	}
 	if schema == "" {
 		return a.printText("-- %s: has no schema to print; the store creates what it needs", r.scheme)
 	}
-	_, err = fmt.Fprintln(a.stdout, schema) // printText would wrap long SQL comments
+	_, err := fmt.Fprintln(a.stdout, schema) // printText would wrap long SQL comments
 	return outputError(err)
 }
 
@@ -156,7 +183,7 @@ func selectMigrations(script string, after int) (string, error) {
 	if after < 0 || after > latest {
 		return "", usagef("--after is %d, must be 0 to %d, the last version that this rheo knows", after, latest)
 	}
-	header := "-- +goose Up"
+	header := gooseHeader
 	isPostgres := dollarQuote.MatchString(script)
 	if isPostgres {
 		var statements []string
@@ -169,11 +196,19 @@ func selectMigrations(script string, after int) (string, error) {
 		}
 	}
 	for i, text := range texts {
-		if dollarQuote.MatchString(text) { // goose would otherwise split the body at each semicolon
-			texts[i] = "-- +goose StatementBegin\n" + text + "\n-- +goose StatementEnd"
-		}
+		texts[i] = keepWhole(text)
 	}
 	return strings.Join(append([]string{header}, texts...), "\n\n"), nil
+}
+
+const gooseHeader = "-- +goose Up"
+
+// keepWhole marks SQL that contains a quoted body, because goose would otherwise split the body at each semicolon.
+func keepWhole(sql string) string {
+	if !dollarQuote.MatchString(sql) {
+		return sql
+	}
+	return "-- +goose StatementBegin\n" + sql + "\n-- +goose StatementEnd"
 }
 
 func surroundMigrations(before string, migrations iter.Seq2[string, string], after string) iter.Seq2[string, string] {

@@ -227,6 +227,15 @@ func formatNumber[N int | int64 | uint64](n N) string { return wording.Number(in
 
 func countOf[N int | int64](n N, thing string) string { return wording.Count(n, thing) }
 
+// joinWithAnd returns "a", "a and b" or "a, b and c".
+func joinWithAnd(texts []string) string {
+	last := len(texts) - 1
+	if last < 1 {
+		return strings.Join(texts, "")
+	}
+	return strings.Join(texts[:last], ", ") + " and " + texts[last]
+}
+
 func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return "-"

@@ -8,7 +8,9 @@ package cli
 import (
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
@@ -38,4 +40,29 @@ func quoteWord(word string) string {
 		return "'" + quoted + "'"
 	}
 	return quoted
+}
+
+// formatSelection returns the flags of addFilter as quoted words. conditions are the values of --where, as the user typed
+// them.
+func formatSelection(f *rheo.Filter, conditions []string) (words []string) {
+	add := func(flag string, values []string) {
+		for _, value := range values {
+			words = append(words, flag, quoteWord(value))
+		}
+	}
+	add("--id", f.IDs)
+	add("--key", f.Keys)
+	add("--type", f.Types)
+	add("--where", conditions)
+	words = appendTimeFlag(words, "--since", f.Since)
+	return appendTimeFlag(words, "--before", f.Before)
+}
+
+// appendTimeFlag writes an absolute time, so that the command still covers the same period when the user runs it after
+// deploying a fix.
+func appendTimeFlag(words []string, flag string, t time.Time) []string {
+	if t.IsZero() {
+		return words
+	}
+	return append(words, flag, quoteWord(t.UTC().Format(time.RFC3339Nano)))
 }

@@ -46,6 +46,9 @@ func (a *app) replaySkipped(ctx context.Context, group *rheo.Group, confirmed bo
 	if at >= 0 {
 		result.Period = &periods[at]
 		result.OtherPeriods = slices.Concat(periods[:at], periods[at+1:])
+		if runsJobs(ctx, group) {
+			a.printNote(finishedJobsRule)
+		}
 		isLatest := at == 0 && !result.Period.PrecedesGap
 		if err := a.confirmPeriod(ctx, result.Period, isLatest, confirmed); err != nil {
 			return err

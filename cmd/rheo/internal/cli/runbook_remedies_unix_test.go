@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/jobs"
 )
 
 var remedies = []remedy{
@@ -33,6 +34,7 @@ var remedies = []remedy{
 	{"Events have become dead letters", "recent ones", redriveRecentFailures},
 	{"Events were skipped", "a removal is rolled back", replayAfterRollback},
 	{"Events were skipped", "a new type", replayNewType},
+	{jobsSection, "a support ticket", answerTicketAboutJob},
 	{"Pause a group", "across a restart", pauseAcrossRestart},
 	{"Purge a backlog", "give-up says what it leaves", giveUpLeavesBacklog},
 	{"Give up on a key", "beside another group", purgeKeyByPause},
@@ -488,4 +490,24 @@ func listProcesses(r *reader) {
 	})
 	r.stops[first]()
 	r.await("the stopped process is gone", func() bool { return !strings.Contains(r.run("rheo group info"), first) })
+}
+
+func answerTicketAboutJob(r *reader) {
+	r.start()
+	q := (&shellOf{t: r.t, store: r.url}).openQueue("exports")
+	id := q.insert(acme, exportArgs{Failures: 2, Result: []byte("orders.csv")})
+	q.insert("other", exportArgs{Reject: "no such customer"})
+	q.work()
+	r.values["ID"] = id
+	contains(r.t, r.run("rheo jobs exports"), id, "succeeded")
+	contains(r.t, r.run("rheo jobs show"), "trouble number 1", "trouble number 2", "orders.csv")
+	r.run("rheo jobs retry ID")
+	q.expectRuns(acme, acme, acme)
+	contains(r.t, r.run("rheo jobs retry exports"), "1 failed")
+	q.expectRuns("other")
+
+	unwanted := []string{q.insert(acme, exportArgs{}), q.appendJob("e-1", acme)}
+	contains(r.t, r.run("rheo jobs cancel"), "2 queued")
+	q.expectRuns()
+	q.expectStatus(jobs.Cancelled, unwanted...)
 }

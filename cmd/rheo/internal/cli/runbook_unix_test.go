@@ -21,6 +21,9 @@ import (
 
 const runbookPath = "docs/guides/operate.md"
 
+// jobsSection applies only to the stores that can have jobs.
+const jobsSection = "What happened to this job?"
+
 type remedy struct {
 	section string // the heading
 	name    string
@@ -51,6 +54,9 @@ func TestRunbook(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			for _, s := range readRunbook(t) {
+				if s.heading == jobsSection && storeKinds[kind].jobDatabase == "" {
+					continue
+				}
 				remedies := listRemedies(s.heading)
 				t.Cleanup(func() { s.checkAllHaveRun(t, len(remedies)) })
 				for _, remedy := range remedies {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
+	"github.com/rheo-go/rheo/jobs"
 )
 
 const scheduledHelp = `Shows scheduled events in the order in which they are due.
@@ -75,6 +76,9 @@ const cancelHelp = `Removes a scheduled event, so that it is never appended. "rh
 the names. Each key has its own names, so pass --key if the event has one. If
 the name is the ID of the event, as it is by default, you can leave it out.
 
+If the event belongs to a delayed job, this cancels the job. To cancel other
+jobs, use "rheo jobs cancel".
+
 The exit code is 1 if no such event is scheduled, for example because it has
 already been appended.`
 
@@ -91,6 +95,7 @@ func (a *app) newCancelCommand() *cobra.Command {
 }
 
 func (a *app) cancelEvent(ctx context.Context, stream *rheo.Stream, key, name string) error {
+	delayed := findJobsByEventID(ctx, stream, []string{name}, jobs.Queued)
 	cancelled, err := stream.Cancel(ctx, key, name)
 	if err == nil && !cancelled && key == "" {
 		key, err = a.findKey(ctx, stream, name)
@@ -106,14 +111,34 @@ func (a *app) cancelEvent(ctx context.Context, stream *rheo.Stream, key, name st
 		what += " of key " + quoteWord(key)
 	}
 	result := map[string]any{"stream": stream.Name(), "key": key, "name": name, "cancelled": cancelled}
+	text := fmt.Sprintf("cancelled the event %s in stream %s", what, stream.Name())
+	if id := findCancelledJob(ctx, stream, delayed, key); cancelled && id != "" {
+		result["job_id"] = id
+		text = fmt.Sprintf("cancelled the job %s and its scheduled event", quoteWord(id))
+	}
 	if cancelled || a.json {
-		err = a.printResult(result, "cancelled the event %s in stream %s", what, stream.Name())
+		err = a.printResult(result, "%s", text)
 	}
 	if cancelled || err != nil {
 		return err
 	}
 	return withAdvice(fmt.Errorf("no event %s is scheduled in stream %s; it may have been appended or cancelled", what, stream.Name()),
 		"To see what is scheduled:\n  %s", a.formatCommand("scheduled", quoteWord(stream.Name())))
+}
+
+// findCancelledJob returns the ID of the job that was cancelled along with its scheduled event, or "". before has the
+// jobs that were queued until then.
+func findCancelledJob(ctx context.Context, stream *rheo.Stream, before []jobs.Record, key string) string {
+	for i := range before {
+		if before[i].Key != key {
+			continue
+		}
+		r, err := jobs.NewAdmin(stream.Client()).Get(ctx, before[i].ID)
+		if err == nil && r.Status == jobs.Cancelled {
+			return r.ID
+		}
+	}
+	return ""
 }
 
 // findKey returns the key of the only scheduled event with this name, provided that the name is also its ID. Any other

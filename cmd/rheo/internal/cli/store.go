@@ -32,7 +32,9 @@ type storeKind struct {
 	createdByCommands bool
 	// hasPayloadIndex is true if the store supports `migrate --index payload`.
 	hasPayloadIndex bool
-	code            string // the Go code that opens the store, shown in the tour
+	// jobDatabase is the database's name in package jobs. It is empty if the store can't have jobs.
+	jobDatabase string
+	code        string // the Go code that opens the store, shown in the tour
 }
 
 // A request says which store to open, and for what purpose.
@@ -61,7 +63,7 @@ var storeKinds = map[string]storeKind{
 	"file":     fileKind,
 	"embedded": fileKind, // the former name of file:
 	"sqlite": {
-		open: openSQLite, printSchema: printSQLiteSchema, createdByCommands: true, code: "sqlitestore.New(db, nil)",
+		open: openSQLite, printSchema: printSQLiteSchema, createdByCommands: true, jobDatabase: "sqlite", code: "sqlitestore.New(db, nil)",
 	},
 	"postgres":   postgresKind,
 	"postgresql": postgresKind,

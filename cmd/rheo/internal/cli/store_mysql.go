@@ -17,7 +17,7 @@ import (
 	"github.com/rheo-go/rheo/store/mysqlstore"
 )
 
-var mysqlKind = storeKind{open: openMySQL, printSchema: printMySQLSchema, code: "mysqlstore.New(db, nil)"}
+var mysqlKind = storeKind{open: openMySQL, printSchema: printMySQLSchema, jobDatabase: "mysql", code: "mysqlstore.New(db, nil)"}
 
 // mysqlDefaults can be overridden in the URL. The short wait_timeout makes the server release a command's locks if it
 // is suspended in the middle of a transaction.

@@ -18,7 +18,7 @@ import (
 )
 
 var postgresKind = storeKind{
-	open: openPostgres, printSchema: printPostgresSchema, hasPayloadIndex: true, code: "pgstore.New(pool, nil)",
+	open: openPostgres, printSchema: printPostgresSchema, hasPayloadIndex: true, jobDatabase: "postgres", code: "pgstore.New(pool, nil)",
 }
 
 // Defaults, which the URL can override.

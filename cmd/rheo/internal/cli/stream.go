@@ -145,6 +145,11 @@ func (a *app) newStreamInfoCommand() *cobra.Command {
 					return err
 				}
 			}
+			for _, table := range info.JobTables {
+				if err := a.printText("has jobs in the table %s, which group %s runs", table.Name, table.Group); err != nil {
+					return err
+				}
+			}
 			if err := a.printLastChange(info.Config.Revision, info.LastChange); err != nil {
 				return err
 			}
@@ -206,7 +211,7 @@ func isHeldByWaiting(stream *rheo.StreamInfo, group *rheo.GroupInfo) bool {
 
 func (a *app) newStreamDeleteCommand() *cobra.Command {
 	var confirmed bool
-	cmd := a.newCommand("delete STREAM [--confirm]", "Delete a stream with its events and groups", cobra.ExactArgs(1),
+	cmd := a.newCommand("delete STREAM [--confirm]", "Delete a stream with its events, groups and jobs", cobra.ExactArgs(1),
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {
 				stream := c.Stream(args[0])
@@ -226,6 +231,9 @@ func (a *app) newStreamDeleteCommand() *cobra.Command {
 					if n := countScheduled(ctx, stream); n > 0 {
 						events += ", " + countOf(n, "scheduled event")
 					}
+					if len(info.JobTables) > 0 {
+						events += ", the records of its jobs"
+					}
 					warning := fmt.Sprintf("this deletes stream %s with %s and %s for good", args[0], events, countOf(len(groups), "group"))
 					if err := a.confirm(ctx, warning); err != nil {
 						return err
@@ -237,8 +245,11 @@ func (a *app) newStreamDeleteCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.printResult(map[string]any{"deleted": args[0], "events": info.Events}, "deleted stream %s with %s",
-					args[0], countOf(info.Events, "event"))
+				contents := countOf(info.Events, "event")
+				if len(info.JobTables) > 0 {
+					contents += " and the records of its jobs"
+				}
+				return a.printResult(map[string]any{"deleted": args[0], "events": info.Events}, "deleted stream %s with %s", args[0], contents)
 			})
 		})
 	addConfirm(cmd, &confirmed)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -60,6 +61,17 @@ func (timeFlag) Type() string   { return "TIME" }
 func (f timeFlag) Set(s string) (err error) {
 	*f.to, err = parseTime(s)
 	return err
+}
+
+// newNonZeroTimeFlag refuses the zero time, which would count as no limit and select everything.
+func newNonZeroTimeFlag(to *time.Time) textFlag {
+	return textFlag{"TIME", func(text string) (err error) {
+		*to, err = parseTime(text)
+		if err == nil && to.IsZero() {
+			return errors.New("must be a time such as 2018-02-01, or 1h for an hour ago")
+		}
+		return err
+	}}
 }
 
 // parseTime parses a time flag. A duration means that long ago.

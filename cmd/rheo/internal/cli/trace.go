@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/jobs"
 )
 
 const traceHelp = `Shows what happened to an event. It finds the events that have the text as
@@ -20,6 +21,9 @@ causes and effects, with their state in each group:
 
   not reached, waiting, in flight, failed, dead letter, finished, erased,
   excluded by its filter, before the group's start
+
+If a group runs jobs, its state also says what became of the job. For a job's
+attempts and result, use "rheo jobs show".
 
 If a cause has many other effects, they are summarized in one line. Scheduled
 events of the same key come last.
@@ -69,15 +73,44 @@ func (a *app) traceEvents(ctx context.Context, client *rheo.Client, text string,
 	if a.json {
 		err = writeJSON(a.stdout, trace)
 	} else {
-		err = a.printTrace(trace)
+		err = a.printTrace(trace, findScheduledJobs(ctx, client, trace.Scheduled))
 	}
 	if err == nil && len(trace.Events) == 0 && len(trace.Scheduled) == 0 {
-		return fmt.Errorf("found no event with the ID, the key or the correlation ID %q", text)
+		err = fmt.Errorf("found no event with the ID, the key or the correlation ID %q", text)
+		return a.pointToJobs(ctx, client, text, err)
 	}
 	return err
 }
 
-func (a *app) printTrace(trace *rheo.Trace) error {
+// pointToJobs adds advice to err if a job has the text as its ID or key. A job's record outlives its event, for example
+// if the job was cancelled before it was due.
+func (a *app) pointToJobs(ctx context.Context, client *rheo.Client, text string, err error) error {
+	for _, filter := range []rheo.Filter{{IDs: []string{text}}, {Keys: []string{text}}} {
+		for _, queryErr := range jobs.NewAdmin(client).Query(ctx, jobs.Filter{Filter: filter}) {
+			if queryErr == nil {
+				command := a.formatCommand(append([]string{"jobs"}, formatSelection(&filter, nil)...)...)
+				return withAdvice(err, "However, the record of a job matches. To see it:\n  %s", command)
+			}
+		}
+	}
+	return err
+}
+
+// findScheduledJobs returns the jobs of a trace's scheduled events, for which the trace has no states. An event stays
+// scheduled when its job is cancelled.
+func findScheduledJobs(ctx context.Context, client *rheo.Client, scheduled []rheo.ScheduledEvent) (records []jobs.Record) {
+	ids := make(map[string][]string) // by stream
+	for i := range scheduled {
+		e := &scheduled[i]
+		ids[e.Stream] = append(ids[e.Stream], e.ID)
+	}
+	for stream := range ids {
+		records = append(records, findJobsByEventID(ctx, client.Stream(stream), ids[stream])...)
+	}
+	return records
+}
+
+func (a *app) printTrace(trace *rheo.Trace, scheduledJobs []jobs.Record) error {
 	p := &treePrinter{width: a.width}
 	for i, e := range trace.Events {
 		if i > 0 {
@@ -86,10 +119,13 @@ func (a *app) printTrace(trace *rheo.Trace) error {
 		p.printEvent(e, "", "")
 	}
 	for i := range trace.Scheduled {
-		p.printScheduled(&trace.Scheduled[i])
+		p.printScheduled(&trace.Scheduled[i], scheduledJobs)
 	}
 	if _, err := io.WriteString(a.stdout, p.text.String()); err != nil {
 		return outputError(err)
+	}
+	if len(p.jobIDs) == 1 {
+		a.suggest("for the attempts and result of the job", "jobs show", p.jobIDs)
 	}
 	for _, note := range trace.Notes {
 		a.printNote("%s", note)
@@ -102,8 +138,9 @@ func (a *app) printTrace(trace *rheo.Trace) error {
 
 // treePrinter draws a trace as a tree, with effects below their causes.
 type treePrinter struct {
-	text  strings.Builder
-	width int // 0 in a pipe
+	text   strings.Builder
+	width  int      // 0 in a pipe
+	jobIDs []string // of the jobs that it has printed
 }
 
 // deepestIndent is the column at which we stop indenting effects, so that a long chain fits the terminal.
@@ -138,12 +175,18 @@ func (p *treePrinter) printEvent(e *rheo.TracedEvent, branch, indent string) {
 	}
 }
 
-func (p *treePrinter) printScheduled(e *rheo.ScheduledEvent) {
+func (p *treePrinter) printScheduled(e *rheo.ScheduledEvent, records []jobs.Record) {
 	if p.text.Len() > 0 {
 		p.text.WriteString("\n")
 	}
 	p.printWrapped("", "  ", describeTraced(&rheo.TracedEvent{Event: e.Event}))
 	p.printWrapped("  ", "  ", e.Stream+", scheduled for "+formatTime(e.At))
+	for i := range records {
+		r := &records[i]
+		if r.Stream == e.Stream && r.EventID == e.ID && r.Key == e.Key && r.Sequence == 0 {
+			p.printStates([]rheo.EventState{{Group: r.Group, State: rheo.StateScheduled, Until: e.At, Job: string(r.Status), JobID: r.ID}}, "    ")
+		}
+	}
 }
 
 func describeTraced(e *rheo.TracedEvent) string {
@@ -172,6 +215,9 @@ func (p *treePrinter) printStates(states []rheo.EventState, indent string) {
 	}
 	for _, s := range states {
 		p.printWrapped(fmt.Sprintf("%s%-*s  ", indent, column, formatText(s.Group)), indent+strings.Repeat(" ", column+2), s.String())
+		if s.JobID != "" {
+			p.jobIDs = append(p.jobIDs, s.JobID)
+		}
 	}
 }
 
@@ -215,8 +261,11 @@ func (a *app) printAwaitedEvent(ctx context.Context, group *rheo.Group, info *rh
 		*rheo.GroupInfo
 		Event rheo.EventState `json:"event"`
 	}{info, state}
-	if state.State == rheo.StateFinished {
+	if state.State == rheo.StateFinished && state.Job == "" {
 		return a.printResult(result, "group %s of stream %s has finished event %s", info.Name, info.Stream, formatText(r.id))
+	}
+	if state.State == rheo.StateFinished && state.Job == string(jobs.Succeeded) {
+		return a.printResult(result, "group %s of stream %s has finished event %s, and its job has succeeded", info.Name, info.Stream, formatText(r.id))
 	}
 	return a.printResult(result, "group %s of stream %s has moved past event %s: %s", info.Name, info.Stream, formatText(r.id), state)
 }

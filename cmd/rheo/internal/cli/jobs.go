@@ -1,0 +1,156 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/rheo-go/rheo/internal/wording"
+	"github.com/rheo-go/rheo/jobs"
+)
+
+// This file lists jobs. The subcommands are in jobs_show.go and jobs_change.go, and jobs_filter.go has what all of them
+// use to select jobs.
+
+const jobsHelp = `Lists the jobs of a stream, or of all streams, starting with the one that is
+due last. A terminal shows 20 unless you set --limit, and a pipe gets them all.
+
+An event that was appended or scheduled, instead of inserted as a job, is listed
+only after its first delivery. The command tells you if there may be any.
+
+If your stream is called show, retry or cancel, write -- before its name.
+
+` + jobFilterHelp
+
+// jobsOnTerminal is the default limit on a terminal, where the latest jobs would otherwise scroll out of sight.
+const jobsOnTerminal = 20
+
+func (a *app) newJobsCommand() *cobra.Command {
+	var filter jobs.Filter
+	var limit int
+	cmd := a.newCommand("jobs [STREAM] [flags]", "List jobs, show one, run them again or cancel them", cobra.MaximumNArgs(1),
+		func(ctx context.Context, args []string) error {
+			if len(args) > 0 {
+				filter.Streams = args
+			}
+			if a.width > 0 && !a.json {
+				limit = cmp.Or(limit, jobsOnTerminal)
+			}
+			return a.withStore(ctx, func(c *connection) error { return a.listJobs(ctx, c, filter, limit) })
+		})
+	cmd.Long = jobsHelp
+	cmd.Example = `  rheo jobs exports --key customer-7
+  rheo jobs --status failed --since 1d --where 'metadata.tenant = acme'`
+	a.addJobFilter(cmd, &filter)
+	addInt(cmd, &limit, "limit", 0, 1, math.MaxInt, "show at most this many")
+	cmd.AddCommand(a.newJobsShowCommand(), a.newJobsRetryCommand(), a.newJobsCancelCommand())
+	return a.addWatch(cmd)
+}
+
+func (a *app) listJobs(ctx context.Context, c *connection, filter jobs.Filter, limit int) error {
+	queues, err := findQueues(ctx, c, &filter)
+	if errors.Is(err, errNoJobs) {
+		a.printNote("%s\n%s", errNoJobs, noJobsAdvice)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	printed := 0
+	records := jobs.NewAdmin(c.Client).Query(ctx, filter)
+	err = printEvents(a, records, limit, "matching jobs", func(p *eventPrinter, r *jobs.Record) error {
+		printed++
+		return p.printJob(r)
+	})
+	switch {
+	case err != nil:
+		return err
+	case limit > 0 && printed == limit:
+		a.printNote("The list stops at %s. To look for older ones, raise --limit.", countOf(limit, "job"))
+	case len(filter.Statuses) == 0 || slices.Contains(filter.Statuses, jobs.Queued):
+		for _, q := range queues {
+			a.noteUnlisted(ctx, c, q)
+		}
+	}
+	return nil
+}
+
+func (p *eventPrinter) printJob(r *jobs.Record) error {
+	if p.app.json {
+		return writeJSON(p.w, newJobLine(r))
+	}
+	const format = "%-20s  %-9s  %7s"
+	titles := eventRow{fmt.Sprintf(format, "DUE", "STATUS", "ATTEMPT"), "TYPE", "KEY", "ID", "RESULT OR ERROR"}
+	first := fmt.Sprintf(format, formatTime(r.RunAt), formatText(string(r.Status)), strconv.Itoa(r.Attempt))
+	return p.printRow(titles, eventRow{first, r.Type, r.Key, r.ID, summarizeJob(r)})
+}
+
+// summarizeJob returns the last column of the list. A job that has succeeded keeps the error of an earlier attempt,
+// which would mislead here.
+func summarizeJob(r *jobs.Record) string {
+	switch {
+	case r.IsErased:
+		return "(erased)"
+	case r.IsCancelling:
+		return "(asked to stop)"
+	case r.Status == jobs.Succeeded:
+		return describeResult(r.Result)
+	}
+	return wording.Headline(r.Error)
+}
+
+// noteUnlisted warns if a queue may have events that have no row yet. That is the case if more events are waiting than
+// jobs are unfinished. The count stops early, so that the list stays cheap.
+func (a *app) noteUnlisted(ctx context.Context, c *connection, q queue) {
+	const (
+		mostCounted = 1000
+		rule        = "An appended or scheduled event is listed as a job only after its first delivery"
+	)
+	info, err := c.Stream(q.stream).Group(q.group).Info(ctx)
+	if err != nil {
+		a.printNote("%s, and group %s of stream %s cannot be checked for such events: %s", rule, q.group, q.stream, a.describeError(err))
+		return
+	}
+	scheduled := countScheduled(ctx, c.Stream(q.stream))
+	waiting := info.Unfinished + scheduled
+	if waiting == 0 {
+		return
+	}
+	if !q.sharesStream { // otherwise the count would include another group's jobs
+		unfinished := jobs.Filter{Streams: []string{q.stream}, Statuses: unfinishedStatuses}
+		counts, err := jobs.NewAdmin(c.Client).Count(ctx, unfinished, int(min(waiting, mostCounted)))
+		if err == nil && int64(sumCounts(counts)) >= waiting {
+			return
+		}
+	}
+	var events []string
+	if info.Unfinished > 0 {
+		events = append(events, countOf(info.Unfinished, "unfinished event"))
+	}
+	if scheduled > 0 {
+		events = append(events, countOf(scheduled, "scheduled event"))
+	}
+	a.printNote(`The list may be incomplete, because group %s of stream %s has %s. %s. Until then, find it with "rheo query" or "rheo scheduled".`,
+		q.group, q.stream, joinWithAnd(events), rule)
+}
+
+func sumCounts[K comparable](counts map[K]int) (sum int) {
+	for _, n := range counts {
+		sum += n
+	}
+	return sum
+}
+
+// formatJobList returns the command that lists a stream's jobs, even if the stream has the name of a subcommand.
+func (a *app) formatJobList(stream string, flags ...string) string {
+	if slices.Contains([]string{"show", "retry", "cancel"}, stream) {
+		return a.formatCommand(slices.Concat([]string{"jobs"}, flags, []string{"--", stream})...)
+	}
+	return a.formatCommand(slices.Concat([]string{"jobs", quoteWord(stream)}, flags)...)
+}
