@@ -13,6 +13,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/redriveplan"
+	"github.com/rheo-go/rheo/jobs"
 )
 
 // An action, such as a redrive, takes three requests:
@@ -212,6 +213,8 @@ func (v *view) actionCommand(name string, s selection, chosen []failure) string 
 	return v.Command(name, []string{s.Stream, s.Group}, words...)
 }
 
+const auditMessage = "somebody has changed events in the dashboard"
+
 // serveAction performs an action, and redirects to a page that shows the result.
 func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action) {
 	v := d.newView(r)
@@ -233,7 +236,7 @@ func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action
 		http.Error(w, err.Error(), statusOf(err))
 		return
 	}
-	d.options.Logger.LogAttrs(r.Context(), slog.LevelInfo, "somebody has changed events in the dashboard", slog.String("user", v.User),
+	d.options.Logger.LogAttrs(r.Context(), slog.LevelInfo, auditMessage, slog.String("user", v.User),
 		slog.String("action", a.Name), slog.String("stream", s.Stream), slog.String("group", s.Group), slog.Int("events", n),
 		slog.String("reason", s.Reason), slog.String("key", r.Form.Get("key")),
 		slog.String("name", v.Query.Get("name")), slog.String("search", formatCommand(s.Search.flags()...)),
@@ -249,6 +252,9 @@ func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action
 	}
 	if a.Name == giveUpKey {
 		q.Set("left", v.countLeft(r.Context(), s.groupID, cmp.Or(v.Query.Get("key"), r.PostForm.Get("key"))))
+	}
+	if a.Name == cancel && n > 0 && v.findJobStatus(r.Context(), s.Stream) == jobs.Cancelled {
+		q.Set("job", "cancelled")
 	}
 	q.Set("did", a.Name)
 	q.Set("events", strconv.Itoa(n))
@@ -288,6 +294,9 @@ func (v *view) runAction(ctx context.Context, a action, s selection, form url.Va
 
 // Done describes the result of the action that redirected to this page, if any.
 func (v *view) Done() string {
+	if a, ok := jobActions[v.Query.Get("did")]; ok {
+		return v.describeJobAction(a)
+	}
 	a, ok := actions[v.Query.Get("did")]
 	n, err := strconv.Atoi(v.Query.Get("events"))
 	if !ok || err != nil {
@@ -295,6 +304,9 @@ func (v *view) Done() string {
 	}
 	if a.Name == cancel && n == 0 {
 		return "Nothing was cancelled. The event has already been appended or cancelled."
+	}
+	if a.Name == cancel && v.Query.Get("job") == "cancelled" {
+		return "The scheduled event and its job were cancelled."
 	}
 	if a.Name == pauseKey || a.Name == resumeKey {
 		return "You have " + a.Past + " the key."

@@ -34,7 +34,7 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 		return v.confirmKeyAction(a, s.groupID)
 	}
 	if a.Name == cancel {
-		return v.confirmCancel(a, &s), nil
+		return v.confirmCancel(ctx, a, &s), nil
 	}
 	var chosen []failure
 	if a.concerns == nil {

@@ -10,7 +10,7 @@
 // proxy has forwarded. Either option opens it to everyone whom your authentication lets through.
 //
 // The dashboard is read-only by default. People identified by [Options].User can also pause groups, and redrive,
-// discard, retry and replay events.
+// discard, retry and replay events. If the store has jobs (package jobs), they can also retry and cancel those.
 //
 // It queries your store only while someone has a page open, plus once a minute for the charts. Viewers share these
 // queries, so many open pages cost no more than one.
@@ -38,11 +38,13 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/jobs"
 )
 
 // Dashboard serves the pages. It is an [http.Handler]. Create one with [New].
 type Dashboard struct {
 	client    *rheo.Client
+	admin     *jobs.Admin
 	options   Options
 	lifetime  storeparts.Lifetime
 	protector http.CrossOriginProtection
@@ -68,8 +70,9 @@ type Options struct {
 	Hosts []string
 	// ShowPayload transforms an event's payload for display, for example to mask personal data or decode Protobuf.
 	// The dashboard shows and searches only the result, which may be JSON or plain text. The function must not
-	// modify the event, and must be safe for concurrent use. Keys, metadata and errors are not masked. Default: the
-	// stored payload.
+	// modify the event, and must be safe for concurrent use. It also receives each job's arguments as a payload, and
+	// likewise its result, which arrives as a JSON string unless it is JSON already. Keys, metadata and errors are not
+	// masked. Default: the stored payload.
 	ShowPayload func(e rheo.Event) []byte
 	// Command is the prefix of the commands that the dashboard suggests. Change it if people need a wrapper script or
 	// the --store flag. Default: "rheo".
@@ -83,7 +86,7 @@ type Options struct {
 //
 // From now until you call Close, the dashboard samples every group's progress once a minute for its charts.
 func New(client *rheo.Client, options *Options) *Dashboard {
-	d := &Dashboard{client: client}
+	d := &Dashboard{client: client, admin: jobs.NewAdmin(client)}
 	if options != nil {
 		d.options = *options
 	}
@@ -122,7 +125,10 @@ func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := r.URL.Path[strings.LastIndexByte(r.URL.Path, '/')+1:]
 	page, isPage := pages[name]
 	action, isAction := actions[name]
+	jobAction, isJobAction := jobActions[name]
 	switch {
+	case isJobAction && r.Method == http.MethodPost:
+		d.serveJobAction(w, r, jobAction)
 	case isAction && r.Method == http.MethodPost:
 		d.serveAction(w, r, action)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
@@ -130,7 +136,9 @@ func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case isPage && page.isLive && strings.Contains(r.Header.Get("Accept"), "text/event-stream"):
 		d.serveUpdates(w, r, page)
 	case isPage:
-		d.servePage(w, r, page)
+		d.newView(r).writePage(w, r, page)
+	case name == "job-data":
+		d.serveJobData(w, r)
 	case name == "payload":
 		d.servePayload(w, r)
 	default:

@@ -12,11 +12,12 @@ type findPage struct {
 	Title, Text string
 	Streams     []string
 	Groups      []groupID
+	Jobs        foundJobs
 	Trace       *traceView
 }
 
 // loadFind serves the search box at the top of each page. It matches parts of stream and group names, and the IDs, keys
-// and correlation IDs of events.
+// and correlation IDs of events and jobs.
 func (v *view) loadFind(ctx context.Context) (any, error) {
 	if v.StoreError != nil {
 		return nil, v.StoreError
@@ -47,7 +48,8 @@ func (v *view) loadFind(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	page.Trace = trace
-	if len(page.Streams)+len(page.Groups)+len(trace.Events)+len(trace.Scheduled) > 0 {
+	page.Jobs = v.findJobsByText(ctx, text)
+	if len(page.Streams)+len(page.Groups)+len(page.Jobs.Rows)+len(trace.Events)+len(trace.Scheduled) > 0 {
 		page.Text = ""
 	} else if trace.Command != "" {
 		page.Text = "Nothing was found in the part of the streams that this page has searched."

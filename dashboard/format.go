@@ -89,6 +89,14 @@ func formatShort(t time.Time) string {
 	return t.Local().Format("2 Jan 2006")
 }
 
+// formatDue is like formatShort, but for a time that may be in the future.
+func formatDue(t time.Time) string {
+	if time.Until(t) >= time.Second {
+		return formatWait(t)
+	}
+	return formatShort(t)
+}
+
 func formatTimeOfDay(t time.Time, today string) string {
 	t = t.Local()
 	year, month, day := time.Now().Date()

@@ -54,8 +54,6 @@ func (v *view) serveOvertaken(w http.ResponseWriter, r *http.Request, s selectio
 		data.Text = countOf(n, "event") + " " + actions[redrive].Past + ". " + data.Text
 	}
 	load := func(*view, context.Context) (any, error) { return data, nil }
-	html, _ := v.render(r.Context(), page{name: "overtaken", load: load}, false)
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.WriteHeader(http.StatusConflict)
-	_, _ = w.Write(html)
+	v.status = http.StatusConflict
+	v.writePage(w, r, page{name: "overtaken", load: load})
 }

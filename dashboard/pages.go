@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"embed"
@@ -32,16 +33,20 @@ type page struct {
 
 // pages is keyed by the last segment of the URL path.
 var pages = map[string]page{
-	"":             {"overview", true, (*view).loadOverview},
-	"stream":       {"stream", true, (*view).loadStream},
-	"group":        {"group", true, (*view).loadGroup},
-	"dead-letters": {"deadletters", true, (*view).loadDeadLetters},
-	"letters":      {"letters", false, (*view).loadLetters},
-	"scheduled":    {"scheduled", false, (*view).loadScheduled},
-	"try":          {"try", true, (*view).loadTry},
-	"confirm":      {"confirm", false, (*view).loadConfirm},
-	"replay":       {"replay", false, (*view).loadReplay},
-	"find":         {"find", false, (*view).loadFind},
+	"":              {"overview", true, (*view).loadOverview},
+	"stream":        {"stream", true, (*view).loadStream},
+	"group":         {"group", true, (*view).loadGroup},
+	"dead-letters":  {"deadletters", true, (*view).loadDeadLetters},
+	"letters":       {"letters", false, (*view).loadLetters},
+	"scheduled":     {"scheduled", false, (*view).loadScheduled},
+	"try":           {"try", true, (*view).loadTry},
+	"confirm":       {"confirm", false, (*view).loadConfirm},
+	"replay":        {"replay", false, (*view).loadReplay},
+	"find":          {"find", false, (*view).loadFind},
+	"jobs":          {"jobs", false, (*view).loadJobs},
+	"job":           {"job", true, (*view).loadJob},
+	retryJobs.name:  retryJobs.confirmationPage(),
+	cancelJobs.name: cancelJobs.confirmationPage(),
 }
 
 // A view holds the state of one request for a page.
@@ -51,6 +56,7 @@ type view struct {
 	User       string    // "" if the visitor has read-only access
 	Progress   *progress // stale if StoreError is set, and nil if the store has never responded
 	StoreError error
+	status     int // the HTTP status of a page that has loaded, if it is not 200
 }
 
 func (d *Dashboard) newView(r *http.Request) *view {
@@ -99,7 +105,7 @@ func (f *frame) Names() []string {
 func (v *view) render(ctx context.Context, p page, isUpdate bool) (html []byte, status int) {
 	v.Progress, v.StoreError = v.readProgress(ctx)
 	data, err := p.load(v, ctx)
-	status = http.StatusOK
+	status = cmp.Or(v.status, http.StatusOK)
 	if err != nil {
 		p.name = "error"
 		data = describeError(err)
@@ -118,8 +124,8 @@ func (v *view) render(ctx context.Context, p page, isUpdate bool) (html []byte, 
 	return b.Bytes(), status
 }
 
-func (d *Dashboard) servePage(w http.ResponseWriter, r *http.Request, p page) {
-	html, status := d.newView(r).render(r.Context(), p, false)
+func (v *view) writePage(w http.ResponseWriter, r *http.Request, p page) {
+	html, status := v.render(r.Context(), p, false)
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
 	_, _ = w.Write(html)
@@ -163,7 +169,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	shared := template.New("").Funcs(template.FuncMap{
 		"number": formatNumber[int64], "count": countOf[int64], "rate": formatRate, "duration": formatDuration,
 		"wait": formatWait, "time": formatTime, "seconds": formatSeconds, "short": formatShort, "exact": formatExactTime,
-		"headline": reasons.Headline, "seen": formatSeen, "work": formatWork,
+		"headline": reasons.Headline, "seen": formatSeen, "work": formatWork, "due": formatDue,
 		"line": formatLine, "show": showControls, "shorten": shorten, "axis": func() []axisMark { return axisOfAges },
 	})
 	shared = template.Must(shared.ParseFS(templateFiles, "frame.html", "parts.html", "pictures.html", "event.html"))

@@ -23,6 +23,7 @@ type replayPage struct {
 	IsMore  bool // counting timed out, so Count is a lower bound
 	URL     string
 	Command string
+	Skipped skippedJobs
 }
 
 // loadReplay returns the confirmation for a replay. Without a search, it suggests the last hour.
@@ -58,7 +59,17 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	if filter.Since.Before(retained) {
 		page.Warning = "Retention has removed the events before " + formatTime(retained) + ", so they cannot be replayed."
 	}
-	page.Count, page.IsMore, err = v.countEvents(ctx, g, filter)
+	hasJobs := slices.Contains(v.Progress.findStream(id.Stream).jobGroups(), id.Group)
+	var eventIDs []string
+	page.IsMore, err = v.visitReplayed(ctx, g, filter, func(e *rheo.Event) {
+		page.Count++
+		if hasJobs {
+			eventIDs = append(eventIDs, e.ID)
+		}
+	})
+	if err == nil && hasJobs {
+		page.Skipped = v.describeSkippedJobs(ctx, id, &fixed, eventIDs, page.IsMore)
+	}
 	return page, err
 }
 
@@ -75,61 +86,61 @@ func (v *view) parseReplay(s *search) (rheo.Filter, error) {
 	return s.filter()
 }
 
-// countEvents returns how many events a replay would redeliver. If counting times out, it returns the count so far and
-// sets isMore.
-func (v *view) countEvents(ctx context.Context, g *rheo.GroupInfo, filter rheo.Filter) (n int64, isMore bool, err error) {
+// visitReplayed calls visit for each event that a replay would redeliver. If that takes too long, it stops and sets
+// isMore.
+func (v *view) visitReplayed(ctx context.Context, g *rheo.GroupInfo, filter rheo.Filter, visit func(e *rheo.Event)) (isMore bool, err error) {
 	const patience = 5 * time.Second
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	filter.Where = append(asConditions(&g.Config.Filter), filter.Where...)
 	for e, err := range v.client.Stream(g.Stream).Query(ctx, filter, nil) {
 		if errors.Is(err, context.DeadlineExceeded) {
-			return n, true, nil
+			return true, nil
 		}
 		if err != nil {
-			return n, false, err
+			return false, err
 		}
 		if p := &g.Partitions[e.Partition]; e.Sequence <= p.Last-countWaitingIn(p) { // already reached
-			n++
+			visit(&e)
 		}
 	}
-	kept, err := countKept(ctx, v.client.Stream(g.Stream).Group(g.Name), filter)
+	err = visitKept(ctx, v.client.Stream(g.Stream).Group(g.Name), filter, visit)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return n + kept, true, nil
+		return true, nil
 	}
-	return n + kept, false, err
+	return false, err
 }
 
-// countKept counts the matching events that retention has trimmed from the log, but that the group still has as pending
+// visitKept visits the matching events that retention has trimmed from the log, but that the group still has as pending
 // events or dead letters.
-func countKept(ctx context.Context, group *rheo.Group, filter rheo.Filter) (n int64, err error) {
+func visitKept(ctx context.Context, group *rheo.Group, filter rheo.Filter, visit func(e *rheo.Event)) error {
 	isKept := make(map[position]bool)
 	for e, err := range group.Stream().KeptEvents(ctx, filter) {
 		if err != nil {
-			return 0, err
+			return err
 		}
 		isKept[positionOf(&e)] = true
 	}
 	if len(isKept) == 0 {
-		return 0, nil
+		return nil
 	}
 	for pending, err := range group.Pending(ctx) {
 		if err != nil {
-			return n, err
+			return err
 		}
 		if isKept[positionOf(&pending.Event)] {
-			n++
+			visit(&pending.Event)
 		}
 	}
 	for letter, err := range group.DeadLetters(ctx, filter) {
 		if err != nil {
-			return n, err
+			return err
 		}
 		if isKept[positionOf(&letter.Event)] {
-			n++
+			visit(&letter.Event)
 		}
 	}
-	return n, nil
+	return nil
 }
 
 // asConditions converts a filter to an equivalent list of conditions, so that it can be combined with another filter.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/jobs"
 )
 
 // Scheduled events are not in the stream yet, so they need a page of their own. It lists them by due time, and warns if
@@ -20,6 +21,8 @@ type scheduledPage struct {
 	Search        search
 	Rows          []scheduledRow
 	Pager         pager
+	Jobs          map[string]jobLink // by the event's ID
+	JobsWarning   string
 }
 
 type scheduledRow struct {
@@ -80,6 +83,15 @@ func (v *view) loadScheduled(ctx context.Context) (any, error) {
 	if len(page.Rows) > 0 {
 		page.Pager.Text = formatNumber(skipped+1) + " to " + formatNumber(skipped+len(page.Rows))
 	}
+	var ids []string
+	for i := range page.Rows {
+		ids = append(ids, page.Rows[i].ID)
+	}
+	var jobsErr error
+	page.Jobs, jobsErr = v.findScheduledJobs(ctx, page.Stream, ids...)
+	if jobsErr != nil {
+		page.JobsWarning = describeUnreadJobs(jobsErr)
+	}
 	return page, err
 }
 
@@ -108,7 +120,7 @@ func (d *Dashboard) readScheduled(ctx context.Context, page *scheduledPage, skip
 	return rows, nil
 }
 
-func (v *view) confirmCancel(a action, s *selection) *confirmPage {
+func (v *view) confirmCancel(ctx context.Context, a action, s *selection) *confirmPage {
 	name := v.Query.Get("name")
 	key := s.Search.Key
 	q := s.query()
@@ -119,10 +131,24 @@ func (v *view) confirmCancel(a action, s *selection) *confirmPage {
 		what += " of the key " + strconv.Quote(key)
 		flags = []string{"--key", key}
 	}
+	text := fmt.Sprintf(a.Explain, what)
+	if status := v.findJobStatus(ctx, s.Stream); status == jobs.Cancelled {
+		text += " Its job has already been cancelled."
+	} else if status != "" {
+		text += " Its job is cancelled too."
+	}
 	return &confirmPage{
-		Title: "Cancel this scheduled event?", Text: fmt.Sprintf(a.Explain, what), Button: "Cancel the event", Dismiss: "Keep it", IsFinal: true,
+		Title: "Cancel this scheduled event?", Text: text, Button: "Cancel the event", Dismiss: "Keep it", IsFinal: true,
 		URL: cancel + "?" + q.Encode(), Command: v.Command(cancel, []string{s.Stream, name}, flags...), Back: s.returnURL(a),
 	}
+}
+
+// findJobStatus returns the status of the job whose scheduled event is named in the URL, or "" if none is known. The
+// name of a delayed job's event is its ID.
+func (v *view) findJobStatus(ctx context.Context, stream string) jobs.Status {
+	name := v.Query.Get("name")
+	links, _ := v.findScheduledJobs(ctx, stream, name)
+	return links[name].Status
 }
 
 // runCancel returns 1 if it cancelled the event, or 0 if the event was no longer scheduled.

@@ -220,7 +220,7 @@ func (c *condition) String() string {
 	switch {
 	case c.Op == "exists" || err != nil:
 		return field + " " + c.Op
-	case c.Field == "timestamp":
+	case c.Field == "timestamp" && c.Op != "in":
 		return field + " " + c.Op + " " + value.(time.Time).UTC().Format(time.RFC3339Nano)
 	}
 	return field + " " + c.Op + " " + string(rheo.JSON(value))

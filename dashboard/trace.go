@@ -22,7 +22,7 @@ const (
 
 type traceView struct {
 	Events    []*tracedView
-	Scheduled []rheo.ScheduledEvent
+	Scheduled []scheduledView
 	Notes     []string
 	// Command suggests a more thorough search. It is empty if the trace is complete.
 	Command string
@@ -39,6 +39,11 @@ type tracedView struct {
 	// CausedBy is the ID of the event's cause. It is set only beyond deepestEffect, where indentation no longer shows
 	// the cause.
 	CausedBy string
+}
+
+type scheduledView struct {
+	rheo.ScheduledEvent
+	Job jobLink // zero if the event has no job
 }
 
 type stateView struct {
@@ -74,8 +79,13 @@ func viewStates(e *rheo.TracedEvent) []stateView {
 	return states
 }
 
-func newTraceView(trace *rheo.Trace, text string) *traceView {
-	v := &traceView{Events: viewEvents(trace.Events, 0), Scheduled: trace.Scheduled, Notes: trace.Notes}
+func (d *Dashboard) newTraceView(ctx context.Context, trace *rheo.Trace, text string) *traceView {
+	v := &traceView{Events: viewEvents(trace.Events, 0), Notes: trace.Notes}
+	var err error
+	v.Scheduled, err = d.viewScheduled(ctx, trace.Scheduled)
+	if err != nil {
+		v.Notes = append(v.Notes, describeUnreadJobs(err))
+	}
 	if len(trace.NotSearched) > 0 || trace.IsCut {
 		v.Command = "rheo trace " + formatCommand(text)
 	}
@@ -111,7 +121,7 @@ type eventTrace struct {
 }
 
 // traceEvent returns e's state in every group, and the trace around e. For the other events in the trace, it keeps only
-// the states that may need attention.
+// the states that may need attention or that have a job.
 func (d *Dashboard) traceEvent(ctx context.Context, e *rheo.Event) (eventTrace, error) {
 	key := fmt.Sprintf("trace %s %s", positionOf(e), e.Stream)
 	return share(ctx, d, key, func(ctx context.Context, _ eventTrace) (eventTrace, error) {
@@ -119,7 +129,7 @@ func (d *Dashboard) traceEvent(ctx context.Context, e *rheo.Event) (eventTrace, 
 		if err != nil {
 			return eventTrace{}, err
 		}
-		found := eventTrace{tree: newTraceView(trace, e.ID)}
+		found := eventTrace{tree: d.newTraceView(ctx, trace, e.ID)}
 		found.takeStates(found.tree.Events)
 		return found, nil
 	})
@@ -132,7 +142,7 @@ func (t *eventTrace) takeStates(events []*tracedView) {
 		for _, s := range states {
 			if e.IsHere {
 				t.states = append(t.states, s)
-			} else if s.Class() != "quiet" {
+			} else if s.Class() != "quiet" || s.JobID != "" {
 				e.States = append(e.States, s)
 			}
 		}
@@ -146,7 +156,7 @@ func (d *Dashboard) traceText(ctx context.Context, text string) (*traceView, err
 		if err != nil {
 			return nil, err
 		}
-		return newTraceView(trace, text), nil
+		return d.newTraceView(ctx, trace, text), nil
 	})
 }
 

@@ -46,13 +46,18 @@ for (const type of ["mouseout", "focusout"]) {
   });
 }
 
+// A page is final if it shows something that has ended, such as a finished job. It needs no more updates.
+const isFinal = () => document.querySelector("[data-final]");
+
 function connect() {
+  if (isFinal()) return;
   updates = new EventSource(location.href);
   updates.onopen = () => showState("Live", false);
   updates.onmessage = event => {
     latest = event.data;
     showLatest();
     showState("Live", false);
+    if (isFinal()) { disconnect(); showState(new Date().toLocaleTimeString(), false); }
   };
   updates.onerror = () => {
     const last = new Date().toLocaleTimeString();
@@ -113,6 +118,9 @@ for (const form of document.querySelectorAll("[data-ask]")) {
     showSelection(form);
   });
 }
+
+// A second request would do nothing, but its answer would replace that of the first.
+addEventListener("click", event => { if (event.detail > 1 && event.target.closest("[data-once]")) event.preventDefault(); });
 
 addEventListener("click", event => {
   const element = event.target.closest("[data-copy], [data-dialog], [data-cancel]");

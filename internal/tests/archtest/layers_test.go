@@ -169,6 +169,8 @@ func importFault(e importEdge, modules []string) string {
 		return "" // its go.mod fixes the root's version
 	case from == store && (to == "internal/timing" || to == "internal/dberr"): // helpers that each store would otherwise copy
 		return ""
+	case e.Dir == "dashboard" && to == "jobs": // it shows the jobs, and both are in the root module
+		return ""
 	case target == internal && !inRoot && moduleOf(to, modules) == "." && !servesProject(e.Dir):
 		return "the root's internal packages are for the root module: another module's version may differ"
 	case !same && !slices.Contains(mayImport[from], target):
@@ -293,6 +295,9 @@ func TestImportFault(t *testing.T) {
 		{dir: "cmd/rheo", to: corePath + "/cmd/rheo/internal/demo"},
 		{dir: "cmd/rheo", to: corePath + "/internal/jsonscan", want: "internal packages are for the root module"},
 		{dir: "dashboard", to: corePath + "/store/memstore", want: "layer integration does not import layer store"},
+		{dir: "dashboard", to: corePath + "/jobs"},
+		{dir: "dashboard", to: corePath + "/inbox", want: "layer integration does not import layer integration"},
+		{dir: "jobs", to: corePath + "/dashboard", want: "layer integration does not import layer integration"},
 		{dir: "examples/live", to: corePath + "/store/ledger", want: "layer example does not import layer ledger"},
 		{dir: "bench", to: corePath + "/store/filestore"},
 		{dir: "bench/cmd/compare", to: corePath + "/internal/tests/testservers"},

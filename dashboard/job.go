@@ -1,0 +1,166 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/jsonscan"
+	"github.com/rheo-go/rheo/jobs"
+)
+
+// A job's page shows its arguments, attempts and result. It is live only until the job has finished, because each update
+// reads the whole row, and a result can have megabytes.
+
+type jobPage struct {
+	jobRow
+	Title             string
+	Arguments, Output shownBytes // Output is the result
+	Pairs             [][2]string
+	Attempts          []jobs.Attempt // the latest first
+	// EventURL is "" if the event is not in the log, or if the job has not recorded its position yet.
+	EventURL string
+	Actions  []offer
+	Command  string
+}
+
+// shownBytes is the start of a job's arguments or result.
+type shownBytes struct {
+	Text     string
+	Size     int64
+	IsCut    bool
+	IsBinary bool   // Text is empty
+	URL      string // serves all of the bytes
+}
+
+func (v *view) loadJob(ctx context.Context) (any, error) {
+	r, err := v.readJob(ctx, v.Query.Get("id"))
+	if err != nil {
+		return nil, err
+	}
+	arguments := v.showArguments(&r).Payload
+	page := &jobPage{
+		jobRow: newJobRow(&r, arguments), Title: formatLine(cmp.Or(r.Type, "A job without a type")),
+		Arguments: showBytes(arguments, "arguments", r.ID), Output: showBytes(v.showResult(&r), "result", r.ID),
+		Pairs: listMetadata(r.Metadata), Attempts: slices.Clone(r.Attempts), Command: v.Command("jobs show", []string{r.ID}),
+	}
+	slices.Reverse(page.Attempts)
+	at := position{r.Partition, r.Sequence}
+	if !r.IsErased && v.Progress.findStream(r.Stream).mayHave(at) {
+		q := url.Values{"stream": {r.Stream}, "event": {at.String()}}
+		page.EventURL = "stream?" + q.Encode() + "#event"
+	}
+	// An ID also selects the jobs of other queues whose events have that ID.
+	one := &jobSearch{groupID: groupID{r.Stream, r.Group}, ID: r.ID}
+	switch {
+	case r.IsErased, r.IsCancelling:
+	case page.IsFinished():
+		page.Actions = []offer{v.offerJobAction(&retryJobs, one, "Run again")}
+	default:
+		page.Actions = []offer{v.offerJobAction(&cancelJobs, one, "Cancel the job")}
+	}
+	return page, nil
+}
+
+func (d *Dashboard) readJob(ctx context.Context, id string) (jobs.Record, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	return d.admin.Get(ctx, id)
+}
+
+func (p *jobPage) IsFinished() bool { return slices.Contains(finishedStatuses, p.Status) }
+
+// IsRunning reports whether the attempt in row i of the list is still running.
+func (p *jobPage) IsRunning(i int) bool {
+	return i == 0 && p.Status == jobs.Running && p.Attempts[0].Error == ""
+}
+
+// HasOwnError reports whether the job has an error that its attempts don't show, such as why it has no result.
+func (p *jobPage) HasOwnError() bool {
+	return p.Error != "" && !slices.ContainsFunc(p.Attempts, func(a jobs.Attempt) bool { return a.Error == p.Error })
+}
+
+func showBytes(data []byte, part, id string) shownBytes {
+	shown := shownBytes{Size: int64(len(data)), URL: "job-data?" + url.Values{"id": {id}, "part": {part}}.Encode()}
+	switch {
+	case !utf8.Valid(data):
+		shown.IsBinary = true
+	case jsonscan.Validate(data) == nil:
+		text, complete := formatJSON(data, maxShown)
+		shown.Text = showControls(text)
+		shown.IsCut = !complete
+	default:
+		start := strings.ToValidUTF8(string(data[:min(len(data), maxShown)]), "")
+		shown.Text = showControls(strings.ReplaceAll(start, "\r\n", "\n"))
+		shown.IsCut = len(data) > maxShown
+	}
+	return shown
+}
+
+// serveJobData serves all of a job's arguments or result, masked as on its page.
+func (d *Dashboard) serveJobData(w http.ResponseWriter, r *http.Request) {
+	q := r.URL.Query()
+	job, err := d.readJob(r.Context(), q.Get("id"))
+	if err != nil {
+		http.Error(w, err.Error(), statusOf(err))
+		return
+	}
+	var data []byte
+	if q.Get("part") == "result" {
+		data = d.showResult(&job)
+	} else {
+		data = d.showArguments(&job).Payload
+	}
+	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
+	if !utf8.Valid(data) {
+		w.Header().Set("Content-Type", "application/octet-stream")
+		w.Header().Set("Content-Disposition", `attachment; filename="result"`)
+	}
+	_, _ = w.Write(data)
+}
+
+// eventOf rebuilds a job's event, with the unmasked arguments. The row doesn't keep the event's timestamp.
+func eventOf(r *jobs.Record) rheo.Event {
+	return rheo.Event{
+		ID: r.EventID, Stream: r.Stream, Type: r.Type, Key: r.Key, Payload: json.RawMessage(r.Args), Metadata: r.Metadata,
+		Timestamp: r.RunAt, Partition: r.Partition, Sequence: r.Sequence,
+	}
+}
+
+// showArguments returns a job's event with the payload that users may see. An erased job has none.
+func (d *Dashboard) showArguments(r *jobs.Record) rheo.Event {
+	e := eventOf(r)
+	if !r.IsErased {
+		e.Payload = d.showPayload(e)
+	}
+	return e
+}
+
+// showResult passes a result through Options.ShowPayload, because it often repeats the arguments. That function expects
+// JSON, so plain text goes in as a JSON string.
+func (d *Dashboard) showResult(r *jobs.Record) []byte {
+	result := []byte(r.Result)
+	if d.options.ShowPayload == nil || len(result) == 0 {
+		return result
+	}
+	if !utf8.Valid(result) { // a JSON string can't hold it
+		return []byte("This result is hidden, because it is not text and therefore cannot be masked.")
+	}
+	e := eventOf(r)
+	if jsonscan.Validate(result) == nil {
+		e.Payload = result
+		return d.showPayload(e)
+	}
+	e.Payload = rheo.JSON(r.Result)
+	shown := d.showPayload(e)
+	if text, isString := jsonscan.String(shown); isString {
+		return []byte(text)
+	}
+	return shown
+}
