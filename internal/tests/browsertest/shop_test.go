@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"sync"
@@ -53,7 +52,6 @@ type shop struct {
 
 func startShop(t *testing.T, store rheo.Store) *shop {
 	t.Helper()
-	silent := slog.New(slog.DiscardHandler)
 	s := &shop{T: t, client: rheo.New(store, &rheo.Options{Logger: silent, ProcessName: "shop-6c9f7d4b8-x2x4k"})}
 	t.Cleanup(s.running.Wait)
 	pages := dashboard.New(s.client, &dashboard.Options{Name: "shop, production", Logger: silent, User: func(*http.Request) string {

@@ -169,6 +169,12 @@ func (b *tab) click(text string) {
 	b.clicks++
 }
 
+func (b *tab) doubleClick(text string) {
+	b.Helper()
+	x, y := b.pointAt(findControl(text))
+	b.do(chromedp.MouseClickXY(x, y), chromedp.MouseClickXY(x, y, chromedp.ClickCount(2)))
+}
+
 // pressEnter sends the key together with its character, as a keyboard does. chromedp.KeyEvent sends the character in a second call. If the key has
 // opened a dialog by then, the character submits the form of that dialog.
 func (b *tab) pressEnter() {
