@@ -98,6 +98,8 @@ func (g *Group) placeJobs(ctx context.Context, rows []*jobtable.Row) (fates []jo
 			f.Kind = jobtable.Scheduled
 		case e.Sequence < 0:
 			f.Kind = jobtable.Due
+		case e.Payload == nil:
+			*f = jobtable.Fate{Kind: jobtable.Erased, Partition: e.Partition, Sequence: e.Sequence}
 		default:
 			*f = jobtable.Fate{Partition: e.Partition, Sequence: e.Sequence}
 		}

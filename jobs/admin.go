@@ -132,7 +132,7 @@ func (a *Admin) Query(ctx context.Context, filter Filter) iter.Seq2[Record, erro
 // Page returns up to limit of the jobs of [Admin.Query], and the cursor of the next page, which is empty after the last
 // one. Pass an empty cursor for the first page. The limit is at most 1,000.
 //
-// One call examines at most 50,000 jobs. If the filter selects only a few of those, the page can be short or empty
+// One call examines at most 20,000 jobs. If the filter selects only a few of those, the page can be short or empty
 // although there is a next one.
 func (a *Admin) Page(ctx context.Context, filter Filter, cursor string, limit int) (records []Record, next string, err error) {
 	records, next, err = a.readPage(ctx, &filter, cursor, limit)
@@ -142,7 +142,7 @@ func (a *Admin) Page(ctx context.Context, filter Filter, cursor string, limit in
 func (a *Admin) readPage(ctx context.Context, filter *Filter, cursor string, limit int) (records []Record, next string, err error) {
 	const (
 		maxLimit    = 1000
-		maxExamined = 50_000
+		maxExamined = 20_000
 	)
 	if limit < 1 || limit > maxLimit {
 		return nil, "", errkind.Invalidf("limit", "is %d, must be 1 to %d", limit, maxLimit)

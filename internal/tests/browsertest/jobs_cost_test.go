@@ -64,7 +64,7 @@ func TestCostOfJobPages(t *testing.T) {
 
 	// No index can answer this search, and its only match is the oldest job.
 	const scan = "jobs?field=payload.customer&op==&value=42"
-	if rows := measure(large, scan); rows > 120_000 { // the counts, and an index entry and a row for each of 50,000 jobs
+	if rows := measure(large, scan); rows > 60_000 { // the counts, and an index entry and a row for each of 20,000 jobs
 		t.Errorf("a search by the arguments reads %d rows", rows)
 	}
 	page := s.get(scan).shows(http.StatusOK, "No job matches in the part that was searched")

@@ -102,10 +102,11 @@ func TestTwoStoresShareATable(t *testing.T) {
 func TestAnotherSearchPathFindsTheTable(t *testing.T) {
 	onDatabases(t, []string{"postgres"}, func(b *testbed) {
 		b.exec("CREATE SCHEMA tenant")
+		qualified := b.ensureWorkers(b.openClient("tenant.rheo_"), "jobs")
 		inTenant := b.keep(openSQL(b.t.Context(), b.url+"&search_path=tenant", "", nil))
 		_, _, err := inTenant.Insert(b.t.Context(), unique("secret"), 0)
 		must(b.t, err)
-		b.withGroup(b.ensureWorkers(b.openClient("tenant.rheo_"), "jobs"), nil).insertNew("secret") // in the table of the schema public
+		b.withGroup(qualified, nil).insertNew("secret") // in the table of the schema public
 		expect(b.t, b.count("tenant.rheo_jobs WHERE job_key = 'secret'")+b.countSecrets(), 2)
 
 		_, err = inTenant.Stream().EraseKeys(b.t.Context(), "secret")
