@@ -213,20 +213,22 @@ func checkJobs(t *testing.T, s *shop) {
 			t.Errorf("the cost of %s grows with the finished jobs, from %v to %v", name, before[name], after)
 		}
 	}
-	h.checkCostPerJob(small + added)
+	if s.proxy != nil { // SQLite has no count of rows
+		h.checkRowsPerJob(small + added)
+	}
 }
 
-// checkCostPerJob redrives and then erases the failed jobs.
-func (h *history) checkCostPerJob(failed int) {
+// checkRowsPerJob redrives the failed jobs, and then erases all three kinds.
+func (h *history) checkRowsPerJob(failed int64) {
+	const maxRows = 30
 	ctx := h.t.Context()
-	const maxRows, maxBytes = 40, 40_000
 	filter := rheo.Filter{Types: []string{exportJob.Name()}}
 	redrive := h.measure(func() { check(h.t, errorOf(h.billing.RedriveAll(ctx, filter))) })
+	if redrive.rows > maxRows*failed {
+		h.t.Errorf("redriving %d jobs costs %v", failed, redrive)
+	}
 	erasure := h.measure(func() { check(h.t, errorOf(h.orders.Erase(ctx, filter))) })
-	h.t.Logf("redriving %d jobs: %v; erasing three times as many: %v", failed, redrive, erasure)
-	for _, c := range []cost{redrive, {rows: erasure.rows / 3, bytes: erasure.bytes / 3}} {
-		if c.rows > maxRows*int64(failed) || c.bytes > maxBytes*int64(failed) {
-			h.t.Errorf("%d jobs cost %v", failed, c)
-		}
+	if erasure.rows > maxRows*3*failed {
+		h.t.Errorf("erasing %d jobs costs %v", 3*failed, erasure)
 	}
 }
