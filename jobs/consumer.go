@@ -107,7 +107,7 @@ func (c *companion) Handle(ctx context.Context, d *rheo.Delivery, next func(cont
 var errIgnored = errors.New("the program ignores jobs of this type")
 
 // markIgnored stands in for the handler of a job that has been routed to rheo.Ignore.
-func markIgnored(ctx context.Context, _ *rheo.Delivery) error { //nolint:unparam // it must be a handler
+func markIgnored(ctx context.Context, _ *rheo.Delivery) error {
 	ctx.Value(runKey{}).(*run).isIgnored = true
 	return nil
 }

@@ -86,15 +86,16 @@ func TestFindJobs(t *testing.T) {
 			{withCondition("sequence", "<", 3), ""},
 		} {
 			for _, limit := range []int{1, 2, 100} {
-				got := ""
+				var found []string
 				for cursor, isFirst := "", true; isFirst || cursor != ""; isFirst = false {
 					records, next, err := b.admin().Page(t.Context(), c.filter, cursor, limit)
 					must(t, err)
 					for i := range records {
-						got += names[records[i].ID]
+						found = append(found, names[records[i].ID])
 					}
 					cursor = next
 				}
+				got := strings.Join(found, "")
 				if got != c.want {
 					t.Errorf("%+v in pages of %d finds %q, want %q", c.filter, limit, got, c.want)
 				}

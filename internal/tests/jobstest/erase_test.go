@@ -129,8 +129,15 @@ func TestStreamErasesJobsByEveryFilter(t *testing.T) {
 		at := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 		where := func(field string, value any) rheo.Filter { return withCondition(field, "=", value).Filter }
 		filters := []rheo.Filter{
-			{Keys: []string{"secret"}}, {IDs: []string{"special"}}, {Types: []string{Import.Name()}}, {Before: at.Add(time.Second)},
-			where("payload", "secret"), where("metadata.tenant", "secret"), where("timestamp", at), where("sequence", 1), where("id", "special"),
+			{Keys: []string{"secret"}},
+			{IDs: []string{"special"}},
+			{Types: []string{Import.Name()}},
+			{Before: at.Add(time.Second)},
+			where("payload", "secret"),
+			where("metadata.tenant", "secret"),
+			where("timestamp", at),
+			where("sequence", 1),
+			where("id", "special"),
 		}
 		for i, filter := range filters {
 			name := fmt.Sprint("short-", i)
