@@ -68,7 +68,7 @@ func (e *jobErasure) hasTable(name string) bool {
 func (e *jobErasure) includeIfUsed(ctx context.Context, table *jobtable.Table) {
 	hasUnclaimed, err := table.HasUnclaimed(ctx, e.stream.Name)
 	if hasUnclaimed {
-		err = fmt.Errorf("%w: the job table %s is from an earlier version of Rheo; run rheo migrate", ErrRefused, table.Name)
+		err = fmt.Errorf("%w: the job table %s is from an earlier version of Rheo; run rheo migrate --job-table %[2]s", ErrRefused, table.Name)
 		e.err = errors.Join(e.err, err)
 		return
 	}

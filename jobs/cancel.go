@@ -3,7 +3,6 @@ package jobs
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 
 	"github.com/rheo-go/rheo"
@@ -28,8 +27,8 @@ func (t *Table[X]) Cancel(ctx context.Context, id string) (bool, error) {
 	switch {
 	case err != nil:
 		return false, wrapError(action, err)
-	case r == nil && strings.Contains(id, "/"):
-		isCancelled, err := q.cancelMatching(ctx, rheo.Filter{IDs: []string{id}})
+	case r == nil && strings.Contains(id, "/") && jobtable.IsText(id):
+		isCancelled, err := q.cancelAppended(ctx, id)
 		return isCancelled, wrapError(action, err)
 	case r == nil || r.StreamID == "":
 		return false, nil
@@ -38,34 +37,51 @@ func (t *Table[X]) Cancel(ctx context.Context, id string) (bool, error) {
 	return changed > 0, wrapError(action, err)
 }
 
-// CancelKey is like [Table.Cancel], but cancels the unfinished jobs of every type that have the key. An empty key
-// matches no job. To select by anything else, or to include events from Schedule that aren't due yet, use
-// [Admin.PlanCancel].
-func (t *Table[X]) CancelKey(ctx context.Context, key string) (bool, error) {
-	isCancelled, err := t.queue.cancelMatching(ctx, rheo.Filter{Keys: []string{key}})
-	return isCancelled, wrapError("cancel the jobs of a key", err)
-}
-
-// cancelMatching leaves out scheduled events that have no row, because finding them means reading all scheduled events.
-func (q *queue) cancelMatching(ctx context.Context, filter rheo.Filter) (bool, error) {
-	if !slices.ContainsFunc(slices.Concat(filter.IDs, filter.Keys), jobtable.IsText) {
-		return false, nil
-	}
+// cancelAppended leaves out scheduled events that have no row, because finding them means reading all scheduled events.
+func (q *queue) cancelAppended(ctx context.Context, id string) (bool, error) {
 	sources, err := q.listSources(ctx)
 	if err != nil {
 		return false, err
 	}
-	s, err := newSelection(q.stream.Client(), &Filter{Filter: filter}, sources, true)
+	s, err := newSelection(q.stream.Client(), &Filter{Filter: rheo.Filter{IDs: []string{id}}}, sources, true)
 	if err != nil {
 		return false, err
 	}
-	for _, id := range filter.IDs {
-		s.keepOwnersOf(id)
-	}
+	s.keepOwnersOf(id)
 	plan, err := s.planCancel(ctx, false)
 	if err != nil {
 		return false, err
 	}
 	outcome, err := plan.apply(ctx)
 	return outcome.Changed > 0, err
+}
+
+// CancelKey is like [Table.Cancel], but cancels the unfinished jobs of every type that have the key and a row. An empty
+// key matches no job. To include appended and scheduled jobs that have no row yet, which takes a search of the log, use
+// [Admin.PlanCancel].
+func (t *Table[X]) CancelKey(ctx context.Context, key string) (bool, error) {
+	changed, err := t.queue.cancelKey(ctx, key)
+	return changed > 0, wrapError("cancel the jobs of a key", err)
+}
+
+func (q *queue) cancelKey(ctx context.Context, key string) (changed int, err error) {
+	if !jobtable.IsText(key) {
+		return 0, nil
+	}
+	sources, err := q.listSources(ctx)
+	if err != nil {
+		return 0, err
+	}
+	search := jobtable.Search{Sources: sources, Keys: []string{key}, Statuses: jobtable.UnfinishedStatuses}
+	for rows, err := range search.Pages(ctx) {
+		if err != nil {
+			return changed, err
+		}
+		n, err := jobtable.EditAll(ctx, rows, (*jobtable.Row).Cancel)
+		changed += n
+		if err != nil {
+			return changed, err
+		}
+	}
+	return changed, nil
 }

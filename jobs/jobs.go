@@ -116,17 +116,14 @@ func New[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], 
 		return nil, wrapError(action, fmt.Errorf("%w: New needs a group and a transactor, but one of them is nil; "+
 			"jobs can be kept only on PostgreSQL, MySQL, MariaDB and SQLite", rheo.ErrInvalid))
 	}
-	q, err := openQueue(ctx, group, options.tableName())
-	if err == nil {
-		err = checkTransactor(ctx, group.Stream().Client(), txs)
-	}
+	q, err := openQueue(ctx, group, txs, options.tableName())
 	if err != nil {
 		return nil, wrapError(action, err)
 	}
 	return &Table[X]{queue: q, txs: txs}, nil
 }
 
-func openQueue(ctx context.Context, group *rheo.Group, name string) (*queue, error) {
+func openQueue[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], name string) (*queue, error) {
 	client := group.Stream().Client()
 	pool, err := rheohook.Jobs.FindPool(client, ctx)
 	if err != nil {
@@ -144,10 +141,14 @@ func openQueue(ctx context.Context, group *rheo.Group, name string) (*queue, err
 	if _, err := pool.FindStream(ctx, q.stream.Name()); err != nil {
 		return nil, fmt.Errorf("stream %q: %w", q.stream.Name(), err)
 	}
+	named, err = locateInTx(ctx, client, txs, named)
+	if err != nil {
+		return nil, err
+	}
 	if err := named.Ensure(ctx); err != nil {
 		return nil, err
 	}
-	q.table, err = named.Locate(ctx)
+	q.table, err = named.Locate(ctx, pool)
 	if err != nil {
 		return nil, err
 	}
@@ -164,15 +165,20 @@ func openQueue(ctx context.Context, group *rheo.Group, name string) (*queue, err
 	return q, removeDefaultOrdering(ctx, group)
 }
 
-func checkTransactor[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X]) error {
-	err := txs.Run(ctx, func(tx X) error {
-		_, err := rheohook.Jobs.BindTx(client, ctx, txs.Tx(tx))
+// locateInTx returns the table that the transactor's connections find, whose search_path may differ from the store's. It
+// also checks that the transactor works with the store.
+func locateInTx[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X], named *jobtable.Table) (located *jobtable.Table, err error) {
+	err = txs.Run(ctx, func(tx X) error {
+		bound, err := rheohook.Jobs.BindTx(client, ctx, txs.Tx(tx))
+		if err == nil {
+			located, err = named.Locate(ctx, bound)
+		}
 		return err
 	})
 	if err != nil && errkind.Reason(err) == "ambiguous" { // the driver's own error, which has none of Rheo's kinds
-		return fmt.Errorf("%w: the transactor cannot run a transaction: %w", rheo.ErrUnavailable, err)
+		return nil, fmt.Errorf("%w: the transactor cannot run a transaction: %w", rheo.ErrUnavailable, err)
 	}
-	return err
+	return located, err
 }
 
 func (q *queue) asRecorded() jobtable.Queue {

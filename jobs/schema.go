@@ -34,13 +34,13 @@ type Migrated struct {
 	Table string
 	// WasUpgraded is false if the table was up to date.
 	WasUpgraded bool
-	// Advice says what to do about rows that may belong to another store. Each entry ends with a SQL statement.
+	// Advice says what to do about rows that no stream could claim. Each entry ends with a SQL statement.
 	Advice []string
 }
 
 // Migrate does for existing job tables what [New] does for its own: it upgrades them, gives their rows to their streams,
-// and records them with those streams. It finds the tables in the store's schema, and those in other schemas that
-// certainly have jobs of its streams. Pass the names of any others. On a store without SQL, it does nothing.
+// and records them with those streams. It finds the tables that have jobs of the store's streams, and all tables in
+// its schema unless another store shares that. Pass the names of any others. On a store without SQL, it does nothing.
 func (a *Admin) Migrate(ctx context.Context, tables ...string) ([]Migrated, error) {
 	migrated, err := a.migrate(ctx, tables)
 	return migrated, wrapError("migrate the job tables", err)
@@ -73,31 +73,22 @@ func (a *Admin) migrate(ctx context.Context, names []string) (migrated []Migrate
 }
 
 func (a *Admin) listTablesToMigrate(ctx context.Context, pool jobtable.Pool, names []string) ([]*jobtable.Table, error) {
-	found, err := jobtable.ListAll(ctx, pool)
-	if err != nil || len(found)+len(names) == 0 {
-		return nil, err
-	}
-	streams, err := a.client.Streams(ctx)
+	infos, err := a.client.Streams(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var tables []*jobtable.Table
-	for _, table := range found {
-		isOurs := table.IsHome()
-		for i := 0; i < len(streams) && !isOurs; i++ {
-			isOurs, err = hasOwnRows(ctx, table, streams[i].Name)
-			if err != nil && !jobtable.IsRefusal(err) {
-				return nil, err
-			}
-		}
-		if isOurs {
-			tables = append(tables, table)
-		}
+	streams := make([]string, len(infos))
+	for i := range infos {
+		streams[i] = infos[i].Name
+	}
+	tables, err := jobtable.ListToUpgrade(ctx, pool, streams)
+	if err != nil {
+		return nil, err
 	}
 	for _, name := range names {
 		table, err := jobtable.OpenNamed(pool, name)
 		if err == nil {
-			table, err = table.Locate(ctx)
+			table, err = table.Locate(ctx, pool)
 		}
 		if err != nil {
 			return nil, err
@@ -107,16 +98,6 @@ func (a *Admin) listTablesToMigrate(ctx context.Context, pool jobtable.Pool, nam
 		}
 	}
 	return tables, nil
-}
-
-// hasOwnRows reports whether a table has unclaimed rows that no other store can have written.
-func hasOwnRows(ctx context.Context, table *jobtable.Table, stream string) (bool, error) {
-	hasRows, err := table.HasUnclaimed(ctx, stream)
-	if err != nil || !hasRows {
-		return false, err
-	}
-	hasRival, err := table.HasRival(ctx, stream)
-	return err == nil && !hasRival, err
 }
 
 // claimRows gives a table's unclaimed rows to the store's streams, and returns advice on those that remain. A stream
@@ -129,6 +110,13 @@ func claimRows(ctx context.Context, client *rheo.Client, pool jobtable.Pool, tab
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		stream, err := pool.FindStream(ctx, name)
 		if errors.Is(err, rheo.ErrNotFound) {
+			text, err := table.AdviseOnOrphans(ctx, name)
+			if err != nil {
+				return nil, err
+			}
+			if text != "" {
+				advice = append(advice, text)
+			}
 			continue
 		}
 		if err != nil {
@@ -140,7 +128,7 @@ func claimRows(ctx context.Context, client *rheo.Client, pool jobtable.Pool, tab
 				err = pool.RecordQueue(ctx, name, jobtable.Queue{Name: table.Name, Group: groups[name][i]})
 			}
 			if err != nil {
-				return nil, fmt.Errorf("cannot give the rows of %s to the stream %q: %w; run rheo migrate", table.Name, name, err)
+				return nil, fmt.Errorf("cannot give the rows of %s to the stream %q: %w; run rheo migrate --job-table %[1]s", table.Name, name, err)
 			}
 		}
 		hasUnclaimed, err := table.HasUnclaimed(ctx, name)

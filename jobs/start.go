@@ -52,7 +52,11 @@ func (q *queue) startJob(ctx context.Context, d *rheo.Delivery) (row *jobtable.R
 			return row, err
 		}
 	}
-	return s.readAndStart(ctx)
+	row, err = s.readAndStart(ctx)
+	if errors.Is(err, jobtable.ErrStreamChanged) { // for the next delivery, because this one may be from the deleted stream
+		_, _ = q.refreshStream(ctx)
+	}
+	return row, err
 }
 
 // startInserted returns nil unless it is known to have started the job.

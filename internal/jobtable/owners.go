@@ -49,16 +49,56 @@ func ListAll(ctx context.Context, pool Pool) ([]*Table, error) { return listTabl
 func listTables(ctx context.Context, pool Pool, onlyNear bool) (tables []*Table, err error) {
 	entries, err := readCatalog(ctx, pool, onlyNear)
 	for _, e := range entries {
-		isItsStore := func(other catalogEntry) bool { return !other.hasJobs && other.schema == e.schema }
-		if e.hasJobs && validName.MatchString(e.name) && (e.isNear || !slices.ContainsFunc(entries, isItsStore)) {
+		if e.mayBeOurs(entries) {
 			tables = append(tables, e.open(pool))
 		}
 	}
 	return tables, err
 }
 
-// IsHome reports whether the table is in the store's own schema.
-func (t *Table) IsHome() bool { return !strings.Contains(t.Name, ".") }
+func (e *catalogEntry) mayBeOurs(all []catalogEntry) bool {
+	return e.hasJobs && validName.MatchString(e.name) && (e.isNear || !e.isBesideAnotherStore(all))
+}
+
+func (e *catalogEntry) isBesideAnotherStore(all []catalogEntry) bool {
+	return slices.ContainsFunc(all, func(other catalogEntry) bool { return !other.hasJobs && other.schema == e.schema })
+}
+
+// ListToUpgrade returns the job tables that the store with these streams may alter: those in a schema that it has to
+// itself, and those that have unclaimed rows of its streams.
+func ListToUpgrade(ctx context.Context, pool Pool, streams []string) (tables []*Table, err error) {
+	entries, err := readCatalog(ctx, pool, false)
+	if err != nil {
+		return nil, err
+	}
+	for _, e := range entries {
+		if !e.mayBeOurs(entries) {
+			continue
+		}
+		table := e.open(pool)
+		isOurs := e.isHome && !e.isBesideAnotherStore(entries)
+		for i := 0; i < len(streams) && !isOurs; i++ {
+			isOurs, err = table.hasOwnRows(ctx, streams[i], e.isNear)
+			if err != nil && !IsRefusal(err) {
+				return nil, err
+			}
+		}
+		if isOurs {
+			tables = append(tables, table)
+		}
+	}
+	return tables, nil
+}
+
+// hasOwnRows trusts a stream's name only if the store's connections find the table, or no other store has such a stream.
+func (t *Table) hasOwnRows(ctx context.Context, stream string, isNear bool) (bool, error) {
+	hasRows, err := t.HasUnclaimed(ctx, stream)
+	if !hasRows || isNear {
+		return hasRows, err
+	}
+	hasRival, err := t.hasRival(ctx, stream)
+	return err == nil && !hasRival, err
+}
 
 // HasRows reports whether the table has rows of the stream.
 func (t *Table) HasRows(ctx context.Context, stream *Stream) (bool, error) {
@@ -86,9 +126,9 @@ func (t *Table) ListUnclaimed(ctx context.Context) (map[string][]string, error) 
 	return groups, err
 }
 
-// HasRival reports whether another store may have written rows for a stream of this name. A store in another schema that
+// hasRival reports whether another store may have written rows for a stream of this name. A store in another schema that
 // has a job table of the same name beside it uses that one.
-func (t *Table) HasRival(ctx context.Context, stream string) (bool, error) {
+func (t *Table) hasRival(ctx context.Context, stream string) (bool, error) {
 	entries, err := readCatalog(ctx, t.pool, false)
 	if err != nil {
 		return false, err
@@ -116,7 +156,7 @@ func (t *Table) HasRival(ctx context.Context, stream string) (bool, error) {
 // rows whose events the stream has.
 func (t *Table) Claim(ctx context.Context, stream *Stream, findLogged func([]*Row) ([]*Row, error)) error {
 	const pageSize = 5 * ListSize
-	hasRival, err := t.HasRival(ctx, stream.Name)
+	hasRival, err := t.hasRival(ctx, stream.Name)
 	if err != nil {
 		return err
 	}
@@ -160,14 +200,30 @@ func (t *Table) claimRows(ctx context.Context, stream *Stream, ids []string) err
 
 // AdviseOnUnclaimed explains why rows that name the stream are left alone, and how to claim them.
 func (t *Table) AdviseOnUnclaimed(stream *Stream) string {
+	return fmt.Sprintf("the table %s has jobs from an earlier version of Rheo that may belong to another store's stream %q, or to a deleted one, "+
+		"so Rheo neither lists, erases nor removes them; first migrate every store that shares the table, and if the rest are this stream's, run: %s",
+		t.Name, stream.Name, t.spellOut("claim_by_hand", stream))
+}
+
+// AdviseOnOrphans is like AdviseOnUnclaimed for a stream that the store doesn't have. It returns "" if another store has one
+// of that name.
+func (t *Table) AdviseOnOrphans(ctx context.Context, stream string) (string, error) {
+	hasRival, err := t.hasRival(ctx, stream)
+	if err != nil || hasRival {
+		return "", err
+	}
+	return fmt.Sprintf("the table %s has jobs from an earlier version of Rheo whose stream %q no longer exists, "+
+		"so Rheo neither lists, erases nor removes them; to delete them with their arguments and results, run: %s",
+		t.Name, stream, t.spellOut("remove_by_hand", &Stream{Name: stream})), nil
+}
+
+// spellOut returns a statement for a person to run, with the stream's ID and name in place of its parameters.
+func (t *Table) spellOut(name string, stream *Stream) string {
 	quote := func(text string) string {
 		if t.dialect == MySQL && strings.Contains(text, `\`) { // whose meaning depends on the SQL mode
 			return fmt.Sprintf("x'%x'", text)
 		}
 		return "'" + strings.ReplaceAll(text, "'", "''") + "'"
 	}
-	statement := strings.NewReplacer("$1", quote(stream.ID), "$2", quote(stream.Name)).Replace(t.names.Replace(sources["claim_by_hand"]))
-	return fmt.Sprintf("the table %s has jobs from an earlier version of Rheo that may belong to another store's stream %q, or to a deleted one, "+
-		"so Rheo neither lists, erases nor removes them; first migrate every store that shares the table, and if the rest are this stream's, run: %s",
-		t.Name, stream.Name, statement)
+	return strings.NewReplacer("$1", quote(stream.ID), "$2", quote(stream.Name)).Replace(t.names.Replace(sources[name]))
 }

@@ -2,6 +2,7 @@ package jobtable
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 )
@@ -48,17 +49,18 @@ func OpenNamed(pool Pool, name string) (*Table, error) {
 	return openIn(pool, name, schema, table), nil
 }
 
-// Locate returns the table under the name by which every process finds it, whatever its search_path.
-func (t *Table) Locate(ctx context.Context) (*Table, error) {
+// Locate returns the table under the name by which every process finds it, whatever its search_path. If conn
+// finds no such table, it returns t.
+func (t *Table) Locate(ctx context.Context, conn Conn) (*Table, error) {
 	schema, table := splitName(t.Name)
 	var found []string
 	var err error
 	switch {
 	case t.dialect == Postgres:
 		short := Open(t.pool, table)
-		found, err = readValues[string](ctx, t, t.pool, "locate", t.names.Replace("{table}"), t.pool.Layout().Streams, short.names.Replace("{table}"))
+		found, err = readValues[string](ctx, t, conn, "locate", t.names.Replace("{table}"), t.pool.Layout().Streams, short.names.Replace("{table}"))
 	case schema != "":
-		found, err = readValues[string](ctx, t, t.pool, "locate", schema)
+		found, err = readValues[string](ctx, t, conn, "locate", schema)
 	}
 	if err != nil || len(found) == 0 {
 		return t, err
@@ -82,12 +84,12 @@ func (t *Table) probe(ctx context.Context, name string) error {
 // with IF NOT EXISTS needs privileges and takes locks.
 func (t *Table) Upgrade(ctx context.Context) (wasOld bool, err error) {
 	err = t.probe(ctx, "probe")
-	if !IsRefusal(err) || t.probe(ctx, "probe_old") != nil {
+	if !IsRefusal(err) || errors.Is(err, ErrMissing) || t.probe(ctx, "probe_old") != nil {
 		return false, err
 	}
 	if err := t.runScript(ctx, scriptFiles[t.dialect].upgrade); err != nil {
-		return false, fmt.Errorf("cannot upgrade the job table %s: %w; run rheo migrate as its owner, or apply the script from "+
-			"rheo migrate --print --job-table %[1]s", t.Name, err)
+		return false, fmt.Errorf("cannot upgrade the job table %s: %w; run rheo migrate --job-table %[1]s as its owner, "+
+			"or add --print and apply the script", t.Name, err)
 	}
 	return true, nil
 }
@@ -95,7 +97,8 @@ func (t *Table) Upgrade(ctx context.Context) (wasOld bool, err error) {
 // Ensure creates the table or upgrades it.
 func (t *Table) Ensure(ctx context.Context) error {
 	_, err := t.Upgrade(ctx)
-	if !IsRefusal(err) || t.probe(ctx, "probe_old") == nil {
+	isMissing := errors.Is(err, ErrMissing) // another process may be creating it
+	if !IsRefusal(err) || !isMissing && t.probe(ctx, "probe_old") == nil {
 		return err
 	}
 	if err := t.runScript(ctx, scriptFiles[t.dialect].create); err != nil {

@@ -109,7 +109,7 @@ func (t *Table) run(ctx context.Context, conn Conn, access Access, statements ..
 	case lacksTable:
 		return fmt.Errorf("%w: the job table %s %w", errkind.ErrRefused, t.Name, ErrMissing)
 	case lacksColumn:
-		return fmt.Errorf("%w: the job table %s is from an earlier version of Rheo, or has other columns; run rheo migrate",
+		return fmt.Errorf("%w: the job table %s is from an earlier version of Rheo, or has other columns; run rheo migrate --job-table %[2]s",
 			errkind.ErrRefused, t.Name)
 	}
 	return err

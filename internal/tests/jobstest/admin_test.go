@@ -225,18 +225,18 @@ func TestCancelJobsThatHaveNoRow(t *testing.T) {
 		_, err := b.Stream().Schedule(ctx, rheo.ScheduledEvent{Event: Export.New("mail", ""), At: time.Now().Add(-time.Hour)})
 		must(t, err)
 		byID := "jobs/" + b.append(Export.New("by-id", ""))[0].ID
-		b.append(Export.New("by-key", ""), Export.New("kept", ""))
+		b.append(Export.New("kept", ""))
 		expect(t, b.record(byID).Status, jobs.Queued)
 
 		plan, err := b.admin().PlanCancel(ctx, withKeys("mail"))
 		b.append(Export.New("mail", "")) // not counted
 		expect(t, b.apply(plan, err), "252 of 252")
 		expect(t, b.cancel(byID), true)
-		isCancelled, err := b.CancelKey(ctx, "by-key")
+		isCancelled, err := b.CancelKey(ctx, "kept") // it selects only rows, because it must not scan the log
 		must(t, err)
-		expect(t, isCancelled, true)
+		expect(t, isCancelled, false)
 		expect(t, b.listRuns(), "kept mail")
-		expect(t, b.count("rheo_jobs WHERE status = 'cancelled'"), 254)
+		expect(t, b.count("rheo_jobs WHERE status = 'cancelled'"), 253)
 	})
 }
 

@@ -175,6 +175,14 @@ func TestStreamErasesJobsByEveryFilter(t *testing.T) {
 	})
 }
 
+func (b *testbed) renameTable(from, to string) {
+	b.t.Helper()
+	b.exec("ALTER TABLE " + from + " RENAME TO " + to)
+	if b.kind == "mysql" {
+		b.exec("ALTER TABLE " + from + "_keys RENAME TO " + to + "_keys")
+	}
+}
+
 func TestDeleteRemovesTheJobs(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		t := b.t
@@ -187,12 +195,12 @@ func TestDeleteRemovesTheJobs(t *testing.T) {
 		late := b.fetch()
 
 		expect(t, b.eraseKeys("nobody"), 0) // from now on, the client doesn't look for new tables
-		b.exec("ALTER TABLE rheo_jobs RENAME TO away")
+		b.renameTable("rheo_jobs", "away")
 		err := b.Stream().Delete(ctx)
 		expectError(t, err, rheo.ErrRefused, "the events are erased, but the stream stays")
 		expectText(t, fmt.Sprint(err), "away has jobs of this stream")
 		expect(t, len(rheotest.Events(t, b.Stream(), rheo.Filter{})), 0)
-		b.exec("ALTER TABLE away RENAME TO rheo_jobs")
+		b.renameTable("away", "rheo_jobs")
 
 		must(t, b.openClient("").Stream("jobs").Delete(ctx))
 		expect(t, b.deliver(late, b.mustNotRun) == nil, false)

@@ -276,3 +276,18 @@ func TestUniqueJobsOnAFullPool(t *testing.T) {
 		expect(b.t, b.count("rheo_jobs"), 10)
 	})
 }
+
+func TestPlainConsumerFollowsARecreatedStream(t *testing.T) {
+	onEachDatabase(t, func(b *testbed) {
+		must(b.t, b.Stream().Delete(b.t.Context()))
+		group := b.ensureWorkers(b.Stream().Client(), "jobs")
+		id := "jobs/" + b.append(Export.New("", ""))[0].ID
+		ctx, cancel := context.WithCancel(b.t.Context())
+		ended := make(chan error, 1)
+		go func() { ended <- rheo.NewConsumer(group, b.newHandler(b.app, rheo.Policy{}), nil).Run(ctx) }()
+		receive(b.t, b.calls).end(nil)
+		b.awaitJob(id, "succeeded/1")
+		cancel()
+		must(b.t, <-ended)
+	})
+}

@@ -227,9 +227,103 @@ func TestMigrateLeavesAnotherStoresTableAlone(t *testing.T) {
 
 		migrated, err := b.admin().Migrate(b.t.Context())
 		must(b.t, err)
-		expect(b.t, fmt.Sprint(migrated), "[{rheo_jobs false []}]")
+		expect(b.t, len(migrated), 0)
 		migrated, err = jobs.NewAdmin(rivals.Stream().Client()).Migrate(b.t.Context(), "theirs.old")
 		must(b.t, err)
-		expect(b.t, fmt.Sprint(migrated), "[{rheo_jobs false []} {theirs.old true []}]")
+		expect(b.t, fmt.Sprint(migrated), "[{theirs.old true []}]")
+	})
+}
+
+// migrateAll returns the names of the tables that were upgraded, and all advice.
+func (b *testbed) migrateAll(client *rheo.Client) (upgraded string, advice []string) {
+	b.t.Helper()
+	migrated, err := jobs.NewAdmin(client).Migrate(b.t.Context())
+	must(b.t, err)
+	var names []string
+	for _, m := range migrated {
+		if m.WasUpgraded {
+			names = append(names, m.Table)
+		}
+		advice = append(advice, m.Advice...)
+	}
+	return strings.Join(names, " "), advice
+}
+
+func TestMigrateFindsOnlyTheStoresTables(t *testing.T) {
+	onEachDatabase(t, func(b *testbed) {
+		client := b.openClient("")
+		stream := b.ensureWorkers(client, newName()).Stream()
+		b.createOldTable("old")
+		(&oldQueue{b, "old", stream}).add("secret", "queued", false, "logged")
+		b.exec("CREATE TABLE payments (unique_key varchar(10))")
+		b.exec("CREATE UNIQUE INDEX payments_by_unique_key ON payments (unique_key)")
+		if b.kind == "mysql" {
+			b.exec("CREATE TABLE backup LIKE old")
+			b.exec("INSERT INTO backup SELECT * FROM old")
+		}
+		upgraded, _ := b.migrateAll(client)
+		expect(b.t, upgraded, "old")
+		_, err := stream.EraseKeys(b.t.Context(), "secret")
+		must(b.t, err)
+
+		b.createOldTable("theirs")
+		neighbour := b.openClient("other_")
+		(&oldQueue{b, "theirs", b.ensureWorkers(neighbour, newName()).Stream()}).add("bob", "queued", false, "logged")
+		upgraded, _ = b.migrateAll(client)
+		expect(b.t, upgraded, "")
+		upgraded, _ = b.migrateAll(neighbour)
+		expect(b.t, upgraded, "theirs")
+	})
+}
+
+func TestTenantsMigrateTheTableThatTheyShare(t *testing.T) {
+	onDatabases(t, []string{"postgres"}, func(b *testbed) {
+		b.createOldTable("shared")
+		var groups []*rheo.Group
+		for _, tenant := range []string{"acme", "beta"} {
+			group := b.ensureWorkers(b.openClient(tenant+".rheo_"), "exports")
+			(&oldQueue{b, "shared", group.Stream()}).add(tenant, "queued", false, "logged")
+			groups = append(groups, group)
+		}
+		for i, group := range groups {
+			b.migrateAll(group.Stream().Client())
+			expect(b.t, b.count("shared WHERE stream_id = ''"), 1-i)
+		}
+	})
+}
+
+func TestMigrateNamesTheJobsOfDeletedStreams(t *testing.T) {
+	onEachDatabase(t, func(b *testbed) {
+		client := b.openClient("")
+		b.createOldTable("old")
+		(&oldQueue{b, "old", client.Stream(newName())}).add("secret", "succeeded", false, "gone")
+		_, advice := b.migrateAll(client)
+		expect(b.t, len(advice), 1)
+		for _, text := range advice {
+			_, statement, _ := strings.Cut(text, "no longer exists")
+			_, statement, _ = strings.Cut(statement, "run: ")
+			b.exec(statement)
+		}
+		expect(b.t, b.count("old"), 0)
+	})
+}
+
+// The first version of the table was wherever the transactor's connections found it.
+func TestNewUsesTheTableThatItsTransactorFinds(t *testing.T) {
+	onDatabases(t, []string{"postgres"}, func(b *testbed) {
+		group := b.ensureWorkers(b.openClient("events.rheo_"), "exports")
+		b.createOldTable("old")
+		id := (&oldQueue{b, "old", group.Stream()}).add("alice", "queued", false, "logged")
+		b.exec("CREATE SCHEMA app")
+		b.exec("ALTER TABLE old SET SCHEMA app")
+		db, err := openDB(b.url+"&search_path=app", "")
+		must(b.t, err)
+		defer db.Close()
+
+		table, err := jobs.New(b.t.Context(), group, rheo.NewTransactor(db, db.BeginTx, nil), &jobs.Options{Table: "old"})
+		must(b.t, err)
+		twin, _, err := table.Insert(b.t.Context(), unique("alice"), 0)
+		must(b.t, err)
+		expect(b.t, twin, id)
 	})
 }

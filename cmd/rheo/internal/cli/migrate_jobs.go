@@ -31,7 +31,7 @@ func (a *app) migrateJobTables(ctx context.Context, c *connection, names []strin
 		}
 		for _, sentence := range m.Advice {
 			// An indented line is never wrapped, so the statement stays as it is.
-			a.printNote("advice: %s", strings.Replace(sentence, ": UPDATE ", ":\n  UPDATE ", 1))
+			a.printNote("advice: %s", strings.Replace(sentence, " run: ", " run:\n  ", 1))
 		}
 	}
 	if err != nil {

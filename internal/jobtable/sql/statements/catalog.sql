@@ -54,9 +54,12 @@ SELECT * FROM (
 ) found WHERE is_near OR NOT $2::boolean
 
 -- name: tables_mysql
+-- A copy of a job table has its indexes, but no table of keys.
 SELECT DISTINCT table_schema, table_name, column_name = 'job_key', table_schema = database(), table_schema = database()
 FROM information_schema.statistics
-WHERE (column_name = 'job_key' AND index_name IN ('by_key', 'of_key') OR column_name = 'name' AND index_name = 'by_name' AND table_name LIKE '%streams')
+WHERE (column_name = 'name' AND index_name = 'by_name' AND table_name LIKE '%streams'
+    OR column_name = 'job_key' AND index_name IN ('by_key', 'of_key')
+       AND (table_schema, CONCAT(table_name, '_keys')) IN (SELECT t.table_schema, t.table_name FROM information_schema.tables t))
   AND NOT (table_schema = database() AND CAST(CONCAT('`', table_name, '`') AS BINARY) = $1)
 
 -- name: list_tables_mysql
@@ -72,6 +75,7 @@ WHERE (column_name = 'job_key' AND index_name IN ('by_key', 'of_key') OR column_
 -- name: list_tables_sqlite
 SELECT '', tbl_name, type = 'index', TRUE, TRUE FROM sqlite_master
 WHERE type = 'index' AND name LIKE '%by_unique_key' AND sql LIKE '%(unique_key)%'
+      AND tbl_name IN (SELECT name FROM sqlite_master WHERE type = 'table' AND sql LIKE '%job_key%cancel_requested%')
    OR type = 'table' AND name LIKE '%streams' AND sql LIKE '%first_log%' AND '"' || name || '"' <> $1
 
 -- name: has_stream_named
@@ -112,3 +116,7 @@ SELECT unique_key, id FROM {table} {use PRIMARY} WHERE id IN ({list}) AND unique
 -- name: claim_by_hand
 -- Only for advice. Unfinished jobs whose events exist have been claimed, so the others need no unique key.
 UPDATE {table} SET stream_id = $1, unique_key = NULL WHERE stream_id = '' AND stream = $2
+
+-- name: remove_by_hand
+-- Only for advice.
+DELETE FROM {table} WHERE stream_id = '' AND stream = $2
