@@ -107,7 +107,7 @@ func (j *groupJobs) findRows(ctx context.Context, events iter.Seq2[Event, error]
 // until the job starts or the table's consumer notices, so no trouble with the table keeps the operator from repairing.
 func (g *Group) followRepair(ctx context.Context, action store.RepairAction, ranges map[int][]store.Range, repair func() error) error {
 	pool := g.stream.client.store.findJobPool()
-	if pool == nil || !slices.Contains([]store.RepairAction{store.Redrive, store.Replay, store.GiveUp}, action) {
+	if pool == nil || !slices.Contains([]store.RepairAction{store.Redrive, store.Replay, store.GiveUp, store.GiveUpInFlight}, action) {
 		return repair()
 	}
 	stream, err := pool.FindStream(ctx, g.stream.name)
