@@ -66,6 +66,7 @@ func (r *Row) End(o *Outcome) bool {
 		if !isLate || a.Duration == 0 {
 			a.Duration += max(o.Duration, 1)
 		}
+		r.Attempt = a.Number // a redrive may have reset it before a late success
 		a.Error = r.fitError(cmp.Or(o.Failure, o.Interruption))
 		a.IsPaused = status == Queued && o.Interruption == ""
 	})
