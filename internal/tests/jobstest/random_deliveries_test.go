@@ -336,7 +336,7 @@ func (p *randomPlay) endHandler(h *randomHandler, ending randomEnding) {
 		place = randomAcked
 	}
 	if ending != randomCommit && j.isFinished() && !j.isErased && p.oneIn(10) { // an operator is quicker than the worker
-		p.retryJobs(rheo.Filter{IDs: []string{j.id}}, []*randomJob{j}, func() {})
+		p.retryOne(j)
 	}
 	if !h.isLost() {
 		p.settle(j, place, result)

@@ -30,6 +30,9 @@ func (p *randomPlay) checkApplied(plan *jobs.Plan, outcome jobs.Outcome, changed
 // hesitate lets things happen between a plan's count and its Apply, above all to j.
 func (p *randomPlay) hesitate(j *randomJob) {
 	rerun := func() {
+		if j.isRetryable() && p.oneIn(2) {
+			p.retryOne(j)
+		}
 		if j.place == randomDead {
 			p.replay(j)
 		}
@@ -78,6 +81,10 @@ func (p *randomPlay) retryByPlan() {
 		filter, selected := p.pickFilter(j)
 		p.retryJobs(filter, selected, func() { p.hesitate(j) })
 	}
+}
+
+func (p *randomPlay) retryOne(j *randomJob) {
+	p.retryJobs(rheo.Filter{IDs: []string{j.id}}, []*randomJob{j}, func() {})
 }
 
 func (p *randomPlay) retryJobs(filter rheo.Filter, selected []*randomJob, beforeApply func()) {
@@ -152,7 +159,7 @@ func (p *randomPlay) hang() {
 	case 0:
 		p.replay(j)
 	case 1:
-		p.retryJobs(rheo.Filter{IDs: []string{j.id}}, []*randomJob{j}, func() {})
+		p.retryOne(j)
 	}
 	p.endHandler(p.handlers[slices.IndexFunc(p.handlers, func(h *randomHandler) bool { return h.job == j })], randomSucceed)
 }
@@ -220,9 +227,12 @@ func (p *randomPlay) replay(j *randomJob) {
 
 func (p *randomPlay) eraseJobs() {
 	j := p.pick(func(j *randomJob) bool { return !j.isErased })
-	if j == nil {
-		return
+	if j != nil {
+		p.eraseLike(j)
 	}
+}
+
+func (p *randomPlay) eraseLike(j *randomJob) {
 	filter, selected := p.pickFilter(j)
 	var err error
 	if filter.Keys != nil {
@@ -237,7 +247,8 @@ func (p *randomPlay) eraseJobs() {
 	p.compareErased()
 }
 
-// trimLog sets a limit only for its own call, because the workers would otherwise trim at any time.
+// trimLog sets a limit only for its own call, because the workers would otherwise trim at any time. It then acts
+// on a job whose event is probably gone.
 func (p *randomPlay) trimLog() {
 	setLimit := func(events int64) {
 		p.serial++
@@ -248,6 +259,14 @@ func (p *randomPlay) trimLog() {
 	_, err := p.group.Stream().Trim(p.t.Context())
 	p.must(err)
 	setLimit(-1)
+	j := p.pick(func(j *randomJob) bool { return j.place == randomAcked && j.isRetryable() })
+	switch {
+	case j == nil:
+	case p.oneIn(2):
+		p.retryOne(j)
+	default:
+		p.eraseLike(j)
+	}
 }
 
 func (p *randomPlay) removeFinished() {

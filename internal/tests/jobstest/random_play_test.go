@@ -26,9 +26,13 @@ func TestRandomModel(t *testing.T) {
 		for _, step := range p.listSteps() {
 			steps = append(steps, slices.Repeat([]randomStep{step}, step.weight)...)
 		}
+		length := 400
+		if isSQLite(b.url) { // which is several times faster, and has the same rules
+			length = 1500
+		}
 		for range tier.Size(1, 10) {
 			p.take(randomStep{name: "fail often", do: p.failOften})
-			for range 1000 {
+			for range length {
 				p.take(steps[p.random.IntN(len(steps))])
 			}
 			p.take(randomStep{name: "finish all", do: p.finishAll})
