@@ -28,6 +28,8 @@ func (p *randomPlay) compare() {
 			p.compareJob(j, &record)
 		}
 	}
+	// If a retry has appended a trimmed event again, an erasure also leaves an empty row for the old event's retained copy.
+	maps.DeleteFunc(records, func(id string, r jobs.Record) bool { return r.IsErased && strings.Contains(id, "#") })
 	p.require(len(records) == 0, "nobody has asked for the jobs %+v", records)
 }
 

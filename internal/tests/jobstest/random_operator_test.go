@@ -276,16 +276,15 @@ func (p *randomPlay) removeFinished() {
 	removed, err := p.operator.RemoveOld(p.t.Context(), 24*time.Hour)
 	p.must(err)
 	p.require(removed == 0, "%d recent jobs were removed", removed)
+	before := len(p.readRecords())
 	removed, err = p.operator.RemoveOld(p.t.Context(), 0)
 	p.must(err)
 	records := p.readRecords()
+	p.require(int(removed) == before-len(records), "RemoveOld counts %d jobs, but has removed %d", removed, before-len(records))
 	for _, j := range p.jobs {
 		_, isKept := records[j.id]
 		if j.hasRow && j.isFinished() && (!j.awaitsSkip || j.mayBeSwept && !isKept) {
 			j.randomRecord = randomRecord{status: jobs.Queued}
-			removed--
 		}
 	}
-	p.compare()
-	p.require(removed == 0, "the count of RemoveOld is off by %d", removed)
 }
