@@ -46,35 +46,6 @@ type randomStep struct {
 	do     func() // does nothing if no job is in the right state
 }
 
-func (p *randomPlay) listSteps() []randomStep {
-	return []randomStep{
-		{"insert", 8, p.insertJob},
-		{"insert in a transaction", 2, p.insertJobsInTx},
-		{"append", 4, p.appendJob},
-		{"cancel", 3, p.cancelJob},
-		{"cancel and insert", 3, p.replaceJob},
-		{"cancel a scheduled event", 2, p.unschedule},
-		{"fail over", 1, p.failOver},
-		{"fetch", 4, p.fetchDue},
-		{"start", 26, p.startAny},
-		{"return", 18, p.endAny},
-		{"lose a lease", 6, p.loseLease},
-		{"start without the lease", 2, p.startStalled},
-		{"drain", 2, p.drainDue},
-		{"acknowledge without the table", 1, p.ackWithoutTable},
-		{"hang", 2, p.hang},
-		{"cancel by plan", 2, p.cancelByPlan},
-		{"retry by plan", 5, p.retryByPlan},
-		{"give up", 5, p.giveUpJob},
-		{"redrive", 5, p.redriveJobs},
-		{"replay", 4, p.replayJob},
-		{"erase", 2, p.eraseJobs},
-		{"trim", 1, p.trimLog},
-		{"remove old jobs", 1, p.removeFinished},
-		{"look up", 2, p.lookUp},
-	}
-}
-
 // randomArgs is a job's payload. All of a job's data contains the word "secret", so that none can survive an erasure.
 type randomArgs struct {
 	Secret string `json:"secret"` // names the job
@@ -144,6 +115,35 @@ func (p *randomPlay) openInstance(process string) *randomInstance {
 	table, err := jobs.New(ctx, group, txs, nil)
 	must(p.t, err)
 	return &randomInstance{Table: table, db: db, txs: txs, group: group, process: process}
+}
+
+func (p *randomPlay) listSteps() []randomStep {
+	return []randomStep{
+		{"insert", 8, p.insertJob},
+		{"insert in a transaction", 2, p.insertJobsInTx},
+		{"append", 4, p.appendJob},
+		{"cancel", 3, p.cancelJob},
+		{"cancel and insert", 3, p.replaceJob},
+		{"cancel a scheduled event", 2, p.unschedule},
+		{"fail over", 1, p.failOver},
+		{"fetch", 4, p.fetchDue},
+		{"start", 26, p.startAny},
+		{"return", 18, p.endAny},
+		{"lose a lease", 6, p.loseLease},
+		{"start without the lease", 2, p.startStalled},
+		{"drain", 2, p.drainDue},
+		{"acknowledge without the table", 1, p.ackWithoutTable},
+		{"hang", 2, p.hang},
+		{"cancel by plan", 2, p.cancelByPlan},
+		{"retry by plan", 5, p.retryByPlan},
+		{"give up", 5, p.giveUpJob},
+		{"redrive", 5, p.redriveJobs},
+		{"replay", 4, p.replayJob},
+		{"erase", 2, p.eraseJobs},
+		{"trim", 1, p.trimLog},
+		{"remove old jobs", 1, p.removeFinished},
+		{"look up", 2, p.lookUp},
+	}
 }
 
 func (p *randomPlay) take(step randomStep) {

@@ -221,7 +221,7 @@ func randomFailOver(ctx context.Context, url string, db *sql.DB) error {
 		if err != nil {
 			return err
 		}
-		defer conn.Close() // only at the end, or the pool would return the same connection again
+		defer conn.Close() //nolint:gocritic // only at the end, or the pool would return the same connection again
 		if _, err := conn.ExecContext(ctx, statement); err != nil {
 			return err
 		}
