@@ -143,7 +143,7 @@ func (p *randomPlay) cancelJob() {
 	}
 }
 
-// isHiddenFromTable is true for a job that only Admin.PlanCancel looks for.
+// isHiddenFromTable is true for a job that Table.Cancel does not look for.
 func (j *randomJob) isHiddenFromTable() bool { return !j.hasRow && j.place == randomScheduled }
 
 func (p *randomPlay) cancelOne(j *randomJob) {
@@ -159,7 +159,7 @@ func (p *randomPlay) cancelJobsOf(key string) {
 	p.must(err)
 	want := false
 	for _, j := range p.jobs {
-		if j.event.Key == key && !j.isErased && !j.isHiddenFromTable() && j.cancel() {
+		if j.event.Key == key && !j.isErased && j.hasRow && j.cancel() {
 			want = true
 		}
 	}
