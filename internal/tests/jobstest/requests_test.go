@@ -222,6 +222,31 @@ func TestResultIsStoredWhole(t *testing.T) {
 	})
 }
 
+// Without interpolateParams, MySQL chooses the types of a statement's parameters before it has seen their values.
+func TestLongValuesSurvivePreparedStatements(t *testing.T) {
+	onDatabases(t, []string{"mysql"}, func(b *testbed) {
+		t := b.t
+		b.app = b.keep(openSQL(t.Context(), b.url, "", nil))
+		for _, size := range []int{20_000, 70_000, 1_000_000} {
+			for _, w := range b.withResult(strings.Repeat("r", size)) {
+				id := b.insert(Export.New("", strings.Repeat("a", size/2)), 0)
+				b.drain(w)
+				expect(t, len(b.get(id).Result), size)
+				expect(t, len(b.get(id).Args), size/2+len(`""`))
+			}
+		}
+		id := b.insertNew("alice")
+		b.runWork(func(_ context.Context, d *rheo.Delivery, _ string) error {
+			if d.Attempt < 15 {
+				return rheo.RetryAfter(0, errors.New(strings.Repeat("e", 8000)))
+			}
+			return nil
+		}, &rheo.ConsumerOptions{IgnoreOutages: true})
+		b.awaitJob(id, "succeeded/15")
+		expect(t, len(b.record(id).Attempts), 15)
+	})
+}
+
 func TestRefusedResultIsLeftOut(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		result := "too long"

@@ -35,9 +35,17 @@ INSERT IGNORE INTO {table} ({:columns}) VALUES {rows}
 -- name: swap_row
 -- The columns of Write.listValues.
 SELECT $1 AS id, $2 AS stream_id, $3 AS consumer_group, $4 AS old_revision, $5 AS old_status, $6 AS revision, $7 AS version,
-    $8 AS status, $9 AS attempt, $10 AS error, $11 AS attempts, $12 AS result, $13 AS is_result_encoded, $14 AS unique_key,
+    $8 AS status, $9 AS attempt, $10 AS error, {:long_values}, $13 AS is_result_encoded, $14 AS unique_key,
     $15 AS stopping_key, $16 AS cancel_requested, $17 AS is_erased, $18 AS event_partition, $19 AS event_sequence,
     $20 AS event_time, $21 AS run_at, $22 AS updated_at
+
+-- name: long_values
+$11 AS attempts, $12 AS result
+
+-- name: long_values_mysql
+-- MySQL assumes that a parameter has at most 64 KiB, and silently cuts a subquery's column to that. UNCOMPRESS(NULL) is a
+-- null of the type LONGBLOB, which widens the column. MariaDB needs no help, and skips these comments.
+COALESCE($11 /*!80000 , UNCOMPRESS(NULL) */) AS attempts, COALESCE($12 /*!80000 , UNCOMPRESS(NULL) */) AS result
 
 -- name: assignments
 -- A null result or run_at keeps the row's. {j.} names the table on MySQL, and is empty elsewhere.
