@@ -65,7 +65,16 @@ COALESCE($11 /*!80000 , UNCOMPRESS(NULL) */) AS attempts, COALESCE($12 /*!80000 
 j.id = u.id AND j.revision = u.old_revision AND j.status = u.old_status AND j.stream_id = u.stream_id AND j.consumer_group = u.consumer_group
 
 -- name: swap_sqlite
-UPDATE {table} AS j SET {:assignments} FROM ({:swap_row}) AS u WHERE {:is_unchanged}
+-- Repeats assignments and is_unchanged, because SQLite builds two temporary tables for an UPDATE with a subquery.
+UPDATE {table} SET revision = $6, version = $7, status = $8, attempt = $9, error = $10, attempts = $11, unique_key = $14,
+    stopping_key = $15, cancel_requested = $16, event_partition = $18, event_sequence = $19, event_time = $20,
+    run_at = COALESCE($21, run_at), updated_at = $22, result = COALESCE($12, result),
+    is_result_encoded = CASE WHEN $12 IS NULL THEN is_result_encoded ELSE $13 END,
+    job_key = CASE WHEN $17 THEN '' ELSE job_key END,
+    args = CASE WHEN $17 THEN '' ELSE args END,
+    metadata = CASE WHEN $17 THEN '' ELSE metadata END,
+    progress = CASE WHEN $17 THEN NULL ELSE progress END
+WHERE id = $1 AND revision = $4 AND status = $5 AND stream_id = $2 AND consumer_group = $3
 
 -- name: swap_in_tx_sqlite
 {:swap}
