@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270108105010-4a677af4fe6a
+	github.com/rheo-go/rheo v0.0.0-20270108143441-4d6e16092396
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
