@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/lease"
+	"github.com/rheo-go/rheo/internal/consumer/reasons"
 	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
 )
@@ -296,7 +297,8 @@ func (d *Drain) chooseStep(ctx context.Context, next *waitFor) drainStep {
 		return drainGoesOn
 	}
 	next.room = true // the next lease to end may be the drain's last work
-	if d.hasWaitedEnough(slices.ContainsFunc(leases, d.isActive), next) {
+	isBusy := next.reason == reasons.PoolBusy || slices.ContainsFunc(leases, d.isActive)
+	if d.hasWaitedEnough(isBusy, next) {
 		return drainIsOver
 	}
 	if d.isEmpty && d.mayUnblock && !slices.ContainsFunc(leases, d.wasInLog) { // only another fetch can tell

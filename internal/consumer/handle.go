@@ -29,7 +29,7 @@ import (
 // rest.
 func (r *Consumer) handleInOrder(w *worker, leases []*lease.Lease) {
 	for i, l := range leases {
-		if !w.acquireSlot(l) || r.isStopping() || !r.mayBegin(w.own, l) {
+		if !w.acquireSlot(l) || !w.acquirePermit(l) || r.isStopping() || !r.mayBegin(w.own, l) {
 			r.leases.ReleaseUnstarted(leases[i:])
 			return
 		}

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -17,7 +18,13 @@ import (
 // Both sums are halved whenever handled reaches speedMemory, so that the average follows recent events.
 const speedMemory = 200
 
-// speed is guarded by demand.mu, except for handled, which changes with every event.
+// sharedSpeed belongs to one consumer, or to all those of a [Pool].
+type sharedSpeed struct {
+	mu    sync.Mutex
+	speed speed
+}
+
+// speed is guarded by sharedSpeed.mu, except for handled, which changes with every event.
 type speed struct {
 	handled   atomic.Int64  // events
 	worked    time.Duration // total across all handlers
@@ -45,6 +52,11 @@ func (s *speed) countWork() {
 		s.handled.Add(-handled / 2)
 		s.worked /= 2
 	}
+}
+
+func (s *speed) addWorking(handlers int) {
+	s.countWork() // count the elapsed time with the old number of handlers
+	s.working += handlers
 }
 
 // isKnown reports whether any handler has returned yet.
@@ -78,12 +90,15 @@ func (d *demand) isStuck() bool {
 
 func (d *demand) noteHandled(events int) { d.speed.handled.Add(int64(events)) }
 
-// addWorking takes 1 when a worker becomes busy, and -1 when it ends or waits for events or a slot.
+// addWorking takes 1 when a worker becomes busy, and -1 when it ends or waits for events or a slot. A pool counts its
+// permits instead.
 func (d *demand) addWorking(handlers int) {
+	if d.isInPool {
+		return
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.speed.countWork() // count the elapsed time with the old number of handlers
-	d.speed.working += handlers
+	d.speed.addWorking(handlers)
 }
 
 func (d *demand) hasFreeHandler() bool {

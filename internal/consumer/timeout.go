@@ -23,6 +23,9 @@ import (
 // lease decides who was first (TakeAway or DecideOutcome). A replaced worker's late result is ignored
 // (TestHangingHandler).
 
+// DefaultHandlerTimeout applies unless the options have one.
+const DefaultHandlerTimeout = 15 * time.Minute
+
 // timeoutGrace is how long a handler has to return after HandlerTimeout has cancelled its context, before its worker is
 // replaced.
 const timeoutGrace = 10 * time.Second
@@ -54,6 +57,7 @@ func (w *worker) beginCall(cancel context.CancelCauseFunc, leases ...*lease.Leas
 	w.call.leases = append(w.call.leases[:0], leases...)
 	for _, l := range leases {
 		l.AfterAbandon = w.afterAbandon
+		l.FreeWorker = w.releasePermit
 	}
 	w.startTimer(w.run.timeout.after)
 }

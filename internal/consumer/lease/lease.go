@@ -38,6 +38,8 @@ type Lease struct {
 	// AfterAbandon arranges to call f if the consumer stops waiting for the event's handler, like context.AfterFunc. The
 	// worker sets it before it calls the handler, so it is nil for a receiver.
 	AfterAbandon func(f func()) (stop func() bool)
+	// FreeWorker is set along with it. It lets a pool start its next job before this event's handler has returned.
+	FreeWorker func()
 
 	marked leaseContext // used only by the worker that calls MarkContext
 

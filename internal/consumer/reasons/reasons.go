@@ -27,6 +27,7 @@ const (
 // The consumer cannot take more events.
 const (
 	HandlersBusy    Reason = "the handlers need no more events"
+	PoolBusy        Reason = "the jobs of other priorities need the handlers"
 	NoCaller        Reason = "the callers of Receive want no more events"
 	MaxInFlight     Reason = "MaxInFlight allows no more events"
 	PrefetchBytes   Reason = "the leased events take up too much memory"
