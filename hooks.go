@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/consumer"
 	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/storehook"
@@ -26,15 +27,19 @@ func init() {
 		NextScheduled:       (*Client).findNextScheduled,
 		SimulateProcess:     func(c *Client) { c.consumers.SimulateProcess() },
 	}
-	storehook.RegisteredForJobs = storehook.JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx]{
+	storehook.RegisteredForJobs = storehook.JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, StreamInfo, DrainResult, Health]{
 		Describe:         func(c *Client) (*slog.Logger, string) { return c.logger, c.process },
+		DescribeStream:   describeForJobs,
+		ReadStreams:      (*Client).readStreams,
 		FindPool:         (*Client).findJobPool,
 		BindTx:           (*Client).bindJobTx,
 		PrepareEvent:     func(s *Stream, e *Event) error { return s.prepareEvent(e, 0, 1, nil) },
+		CheckDueTime:     checkDueTime,
 		ParseFilter:      parseJobFilter,
 		Erase:            (*Stream).eraseCountingJobs,
 		FindEvents:       (*Stream).findJobEvents,
 		FindFates:        (*Group).findFates,
+		DropDeliverable:  (*Group).dropDeliverable,
 		FailDead:         (*Group).failDeadJobs,
 		SummarizeLetters: (*Group).summarizeLetters,
 		ListUnfinished:   (*Group).listUnfinished,
@@ -43,8 +48,22 @@ func init() {
 		IsStrict:         func(d *Delivery) bool { return settingsOf(d).isStrict.Load() },
 		IsAckedTx:        func(d *Delivery) bool { return d.held != nil && d.held.IsAckedTx() },
 		IsRefusal:        func(err error) bool { return errors.As(err, new(*refusalError)) },
-		SetCompanion:     func(c *Consumer, companion storehook.Companion[Delivery]) { c.companion = companion },
+		FreeWorker:       func(d *Delivery) { d.held.FreeWorker() },
+		SetCompanion:     (*Consumer).setCompanion,
+		NewQueueConsumer: func(queue storehook.Queue[DrainResult, Health]) *Consumer { return &Consumer{queue: queue} },
 	}
+}
+
+func (c *Consumer) setCompanion(companion storehook.Companion[Delivery], class *consumer.Class) {
+	c.companion = companion
+	c.class = class
+}
+
+func (c *Client) readStreams(ctx context.Context, names ...string) ([]StreamInfo, error) {
+	if err := c.checkCall(ctx); err != nil {
+		return nil, err
+	}
+	return c.store.Streams(store.AllowPending(ctx), names...)
 }
 
 var errNoJobs = fmt.Errorf("%w: jobs need the store pgstore, mysqlstore or sqlitestore, and a transactor on its database "+
@@ -89,10 +108,7 @@ func parseJobFilter(filter Filter, isForChange bool) ([]store.Predicate, error) 
 func (s *Stream) eraseCountingJobs(ctx context.Context, filter Filter) (int64, error) {
 	e := &erasure{stream: s}
 	_, err := e.result(e.eraseEvents(ctx, filter))
-	if e.jobs == nil {
-		return 0, err
-	}
-	return e.jobs.erased, err
+	return e.countJobs(), err
 }
 
 // finishCompanion gives package jobs a moment to catch up after a drain, within the caller's deadline.

@@ -23,6 +23,8 @@ type JobTable struct {
 	Name string `json:"name"`
 	// Group is the group that runs the jobs.
 	Group string `json:"group"`
+	// ClassOf is set if the stream holds one priority class of a queue, and names the queue's own stream.
+	ClassOf string `json:"class_of,omitempty"`
 }
 
 // groupJobs is the rows of one group.

@@ -17,6 +17,8 @@ import (
 //     handler that is about to start would otherwise write the data into a new row.
 //  2. Afterwards it empties the remaining rows that match, whose events were trimmed or erased earlier.
 //
+// A job that is waiting for its batch has no event yet, but may get one at any moment, so those rows are emptied first.
+//
 // Trouble with a table doesn't keep the events from being erased, and is reported at the end.
 
 // jobErasure is the part of an erasure that concerns one stream's jobs.
@@ -143,7 +145,7 @@ func (e *jobErasure) explainMissing(ctx context.Context, missing error) error {
 func (e *jobErasure) eraseJobsOf(ctx context.Context, groups []GroupInfo, events []Event) {
 	e.onEachTable(ctx, func(table *jobtable.Table) error {
 		for i := range groups {
-			if !slices.Contains(e.stream.Queues, jobtable.Queue{Name: table.Name, Group: groups[i].Name}) {
+			if !e.stream.HasQueue(table.Name, groups[i].Name) {
 				continue
 			}
 			if err := e.eraseInGroup(ctx, table, &groups[i], events); err != nil {
@@ -188,9 +190,9 @@ func (e *jobErasure) eraseInGroup(ctx context.Context, table *jobtable.Table, gr
 	return err
 }
 
-// eraseMatching is the second step.
-func (e *jobErasure) eraseMatching(ctx context.Context, filter Filter) {
-	search := jobtable.Search{IDs: filter.IDs, Keys: filter.Keys}
+// eraseMatching is the second step. Without statuses, it covers all.
+func (e *jobErasure) eraseMatching(ctx context.Context, filter Filter, statuses ...string) {
+	search := jobtable.Search{IDs: filter.IDs, Keys: filter.Keys, Statuses: statuses}
 	filter.IDs = nil
 	filter.Keys = nil
 	where, _ := filter.parse() // the erasure of the events has checked it
@@ -214,7 +216,7 @@ func (e *jobErasure) eraseMatching(ctx context.Context, filter Filter) {
 			e.erased += int64(n)
 			return err
 		})
-		if err != nil {
+		if err != nil || len(statuses) > 0 {
 			return err
 		}
 		hasUnclaimed, err := table.HasUnclaimed(ctx, e.stream.Name)
@@ -236,6 +238,47 @@ func (e *jobErasure) noteUnclaimed(table *jobtable.Table) {
 	if !errors.Is(e.err, errUnclaimed) {
 		e.err = errors.Join(e.err, fmt.Errorf("%w: %w: %s", ErrConflict, errUnclaimed, table.AdviseOnUnclaimed(e.stream)))
 	}
+}
+
+// eraseInClasses repeats an erasure in the streams of a queue's priorities. A position would mean other events there.
+func (e *erasure) eraseInClasses(ctx context.Context, filter Filter) error {
+	s := e.stream
+	isOnPosition := func(c Condition) bool { return c.Field == "partition" || c.Field == "sequence" }
+	if len(e.jobs.stream.Queues) == 0 || slices.ContainsFunc(filter.Where, isOnPosition) {
+		return nil
+	}
+	infos, err := s.client.readStreams(ctx, jobtable.NameClass(s.name, jobtable.High), jobtable.NameClass(s.name, jobtable.Low))
+	if err != nil {
+		return err
+	}
+	for i := range infos {
+		if describeForJobs(&infos[i]).ClassOf() != s.name {
+			continue
+		}
+		class := &erasure{stream: s.client.Stream(infos[i].Name)}
+		e.classes = append(e.classes, class)
+		if err := class.eraseInStream(ctx, filter); err != nil {
+			return fmt.Errorf("stream %q: %w", infos[i].Name, err)
+		}
+	}
+	return nil
+}
+
+func (e *erasure) findJobsError() error {
+	if e.jobs == nil {
+		return nil
+	}
+	return e.jobs.err
+}
+
+func (e *erasure) countJobs() (erased int64) {
+	if e.jobs != nil {
+		erased = e.jobs.erased
+	}
+	for _, class := range e.classes {
+		erased += class.countJobs()
+	}
+	return erased
 }
 
 // deleteWithJobs removes the jobs' data before the stream, because afterwards nothing would say where that data is.

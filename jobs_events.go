@@ -205,6 +205,39 @@ func (g *Group) explainFinished(ctx context.Context, stream *StreamInfo, facts *
 	return nil
 }
 
+// dropDeliverable leaves out the jobs that a replay, a redrive or a late delivery could run again if they had no rows.
+func (g *Group) dropDeliverable(ctx context.Context, rows []*jobtable.Row) (spent []*jobtable.Row, err error) {
+	fates, offsets, err := g.placeJobs(ctx, rows)
+	if err != nil {
+		return nil, err
+	}
+	stream, err := g.stream.readInfo(ctx, g.stream.client.store)
+	if err != nil {
+		return nil, err
+	}
+	info, err := g.readInfo(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if stream.ID != rows[0].StreamID || len(info.Partitions) != len(stream.First) {
+		return nil, errGroupReplaced
+	}
+	trimmed := slices.DeleteFunc(offsets, func(at offset) bool { return at.sequence >= stream.First[at.partition] })
+	snapshot, err := g.readSnapshot(ctx, &info, trimmed)
+	if err != nil {
+		return nil, err
+	}
+	for i, f := range fates {
+		at := offset{f.Partition, f.Sequence}
+		_, isDead := snapshot.deadLetters[at]
+		hasNoEvent := f.Sequence == 0 && (f.Kind == jobtable.Gone || f.Kind == jobtable.Erased)
+		if hasNoEvent || snapshot.finished[at] && !isDead {
+			spent = append(spent, rows[i])
+		}
+	}
+	return spent, nil
+}
+
 // reopenJobEvents redelivers the events of jobs that are to run again, whatever the group's order.
 func (g *Group) reopenJobEvents(ctx context.Context, fates []jobtable.Fate) error {
 	offsets := make(map[store.RepairAction][]offset)

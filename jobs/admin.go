@@ -35,6 +35,10 @@ type Record struct {
 	Attempts []Attempt
 	// IsCancelling is true for a running job that has been asked to stop.
 	IsUnique, IsCancelling, IsErased bool
+	// BatchID is set for a member of a batch, and is the ID of the batch's last job.
+	BatchID string
+	// Batch counts the members of a [Waiting] job. Only [Admin.Get] sets it.
+	Batch *Batch
 }
 
 // Attempt is one try at a job. It includes all of its steps and snoozes, but a run that a deploy or a crash has
@@ -54,8 +58,11 @@ type Attempt struct {
 func newRecord(r *jobtable.Row, stream *jobtable.Stream) Record {
 	event := r.Event(stream.Partitions)
 	record := Record{
-		Job: newJob(r), Group: r.Group, EventID: event.ID, Partition: event.Partition, Sequence: r.Sequence, Metadata: event.Metadata,
+		Job: describeJob(r), Group: r.Group, EventID: event.ID, Partition: event.Partition, Sequence: r.Sequence, Metadata: event.Metadata,
 		IsUnique: r.IsUnique, IsCancelling: r.Status == jobtable.Running && r.IsCancelRequested, IsErased: r.IsErased,
+	}
+	if !r.IsUnpublished() {
+		record.BatchID = r.BatchID
 	}
 	for _, a := range r.Attempts() {
 		record.Attempts = append(record.Attempts, Attempt{
@@ -94,7 +101,7 @@ func (a *Admin) get(ctx context.Context, id string) (Record, error) {
 		}
 	}
 	if found != nil {
-		return s.newRecord(found), nil
+		return addMembers(ctx, s.newRecord(found), found.Table)
 	}
 	for r, err := range s.listRowless(ctx, true) {
 		if err != nil {
@@ -103,6 +110,16 @@ func (a *Admin) get(ctx context.Context, id string) (Record, error) {
 		return s.newRecord(r), nil
 	}
 	return Record{}, newNotFoundError(id)
+}
+
+func addMembers(ctx context.Context, record Record, table *jobtable.Table) (Record, error) {
+	if record.Status != Waiting {
+		return record, nil
+	}
+	counts, err := table.CountMembers(ctx, record.ID)
+	batch := newBatch(counts)
+	record.Batch = &batch
+	return record, err
 }
 
 // Query yields the matching jobs, those with the latest RunAt first. An appended or scheduled job has no row until it is

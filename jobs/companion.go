@@ -1,37 +1,35 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/consumer"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/internal/storehook"
 )
 
-// NewConsumer is like [rheo.NewConsumer] for the table's group. Use it to run several queues with [rheo.RunAll].
-//
-// While the consumer runs, it also finishes the jobs whose handlers don't learn of their end, such as a job that keeps
-// crashing its process, and keeps cancelled jobs from using up a rate.
-func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptions) *rheo.Consumer {
-	consumer := rheo.NewConsumer(t.queue.group, handler, options)
-	rheohook.Jobs.SetCompanion(consumer, &companion{queue: t.queue})
-	return consumer
-}
-
-// Run runs the table's consumer until ctx is cancelled; see [Table.NewConsumer] and [rheo.Consumer.Run].
-func (t *Table[X]) Run(ctx context.Context, handler rheo.Handler, options *rheo.ConsumerOptions) error {
-	return t.NewConsumer(handler, options).Run(ctx)
-}
-
-// companion implements [storehook.Companion].
+// companion is what a table adds to the consumer of one class. It implements [storehook.Companion].
 type companion struct {
 	*queue
+	consumer  *rheo.Consumer
+	inPool    *consumer.Class
+	batches   *batchWatcher
+	isRunning atomic.Bool
+
+	// These are set only for a table from Open.
+	maxAge         atomic.Int64 // the stream's
+	formerAttempts atomic.Int64
+	formerTimeout  time.Duration
+
 	// consumed is the stream of the consumer's current run, which ends if that stream is deleted. A late handler must
 	// not add its job to a new stream of the same name.
 	consumed atomic.Pointer[jobtable.Stream]
@@ -70,21 +68,69 @@ func (c *companion) findStream(ctx context.Context) (*jobtable.Stream, error) {
 type call struct {
 	consumer *companion
 	hasRow   atomic.Bool // a handler from Handle has taken care of the row
+
+	// A job's success is saved only after the user's middleware has returned, so that the worker can start its next job
+	// meanwhile. The event stays in flight until then.
+	mu       sync.Mutex
+	unsaved  *run
+	hasEnded bool // middleware may return while the handler is still running
+}
+
+// postpone reports whether the consumer will save the run's success.
+func (c *call) postpone(r *run) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.hasEnded || c.unsaved != nil {
+		return false
+	}
+	c.unsaved = r
+	return true
+}
+
+// end returns the run that has yet to be saved, or nil.
+func (c *call) end() *run {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	r := c.unsaved
+	c.unsaved = nil
+	c.hasEnded = true
+	return r
+}
+
+func (c *call) hasUnsaved() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.unsaved != nil
 }
 
 // callKey is the key of the *call in the contexts of a table's consumer.
 type callKey struct{}
 
-// Handle keeps the row up to date if the delivery doesn't reach a handler from [Handle].
-func (c *companion) Handle(ctx context.Context, d *rheo.Delivery, next func(context.Context, *rheo.Delivery) error) error {
+// Handle saves a postponed success, whatever the middleware has made of it.
+func (c *companion) Handle(ctx context.Context, d *rheo.Delivery, next func(context.Context, *rheo.Delivery) error) (err error) {
+	batchID := d.Metadata[batchEntry]
+	state := &call{consumer: c}
 	isUnended := true // next may call runtime.Goexit or panic
 	defer func() {
-		if isUnended {
+		if r := state.end(); r != nil {
+			rheohook.Jobs.FreeWorker(d)
+			saveErr := r.saveSuccess(ctx)
+			err = cmp.Or(err, saveErr)
+		}
+		if isUnended || err != nil {
 			c.unended.add(&d.Event)
 		}
+		if batchID != "" {
+			c.batches.note(batchID)
+		}
 	}()
-	state := &call{consumer: c}
-	ctx = context.WithValue(ctx, callKey{}, state)
+	err = c.callHandler(context.WithValue(ctx, callKey{}, state), state, d, next)
+	isUnended = false
+	return err
+}
+
+// callHandler keeps the row up to date if the delivery doesn't reach a handler from [Handle].
+func (c *companion) callHandler(ctx context.Context, state *call, d *rheo.Delivery, next func(context.Context, *rheo.Delivery) error) error {
 	watched, isIgnored := storehook.WatchIgnored(ctx)
 	err := next(watched, d)
 	isInserted := jobtable.IsInserted(c.stream.Name(), d.ID)
@@ -100,7 +146,6 @@ func (c *companion) Handle(ctx context.Context, d *rheo.Delivery, next func(cont
 		c.warn(ctx, "a job has ended without jobs.Handle, so it can't be cancelled and its row is out of date",
 			fmt.Errorf("%w: register the type %q with jobs.Handle", rheo.ErrInvalid, d.Type))
 	}
-	isUnended = err != nil
 	return err
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo/internal/rheohook"
 )
 
-// Erase is [rheo.Stream.Erase] for the queue's stream, but returns the number of jobs that it has erased instead of the
+// Erase is [rheo.Stream.Erase] for the queue with all its priorities, but returns the number of jobs that it has erased instead of the
 // number of events. Both remove the key, arguments, metadata, errors and result of the matching jobs, even if their
 // events are already gone, and cancel those that are unfinished. Repeat the call until it succeeds.
 //

@@ -23,7 +23,7 @@ type Filter struct {
 	// Filter applies to the job's event, whose payload is the job's arguments. Its IDs may also be those of jobs, and
 	// Since and Before compare RunAt.
 	rheo.Filter
-	// Streams and Group select queues. Default: all that the store has.
+	// Streams and Group select queues. A queue's own stream stands for all of its priorities. Default: all that the store has.
 	Streams []string
 	Group   string
 	// Statuses selects jobs that have one of these statuses.
@@ -66,11 +66,12 @@ func (a *Admin) listSources(ctx context.Context, filter *Filter) (sources []jobt
 		}
 	}
 	for i := range infos {
-		stream := describeStream(&infos[i])
+		stream := rheohook.Jobs.DescribeStream(&infos[i])
 		if filter.Group != "" {
 			stream.Queues = slices.DeleteFunc(stream.Queues, func(q jobtable.Queue) bool { return q.Group != filter.Group })
 		}
-		if len(stream.Queues) == 0 || len(filter.Streams) > 0 && !slices.Contains(filter.Streams, stream.Name) {
+		isNamed := slices.Contains(filter.Streams, stream.Name) || slices.Contains(filter.Streams, stream.ClassOf())
+		if len(stream.Queues) == 0 || len(filter.Streams) > 0 && !isNamed {
 			continue
 		}
 		hasGroup = true

@@ -10,6 +10,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -20,33 +21,59 @@ import (
 // By the time the policy's OnLastFailure is called, the job is [Failed] and its key is free. The function isn't called
 // for a cancelled job, or for one whose payload can't be decoded. A job's last attempt is final even during an outage, as with any policy that has the function.
 //
+// A success is saved just after your middleware has returned, while the worker is starting its next job. Unique jobs and
+// those that acknowledge in a transaction are saved before that.
+//
 // A delivery from another stream or group has no row, so it only calls work with the policy. That lets you test the
-// handler with rheotest.Handle and rheotest.HandleIn.
+// handler with rheotest.Handle and rheotest.HandleIn, for which the table may be nil.
 func Handle[X, T any](
 	t *Table[X], jobType *rheo.Type[T], work func(context.Context, *rheo.Delivery, T) error, policy rheo.Policy,
 ) rheo.TypeHandler {
-	// The policy goes inside, so that panics and timeouts reach runJob as errors.
-	plain := rheo.Route(jobType.Handle(work).With(policy))
-	policy.OnLastFailure = saveLastFailure(policy.OnLastFailure)
-	saving := rheo.Route(jobType.Handle(work).With(policy))
-	q := t.queue
-	return jobType.Handle(func(ctx context.Context, d *rheo.Delivery, _ T) error {
-		isOwn := d.Stream == q.stream.Name() && d.Group == q.group.Name()
-		state, isInConsumer := ctx.Value(callKey{}).(*call)
-		if isInConsumer {
-			state.hasRow.Store(true)
+	h := &typeHandler{classes: new(classes), work: jobType.Handle(work), policy: policy}
+	if t != nil {
+		h.classes = t.classes
+	}
+	if h.classes.isFromOpen {
+		h.classes.policies.add(&policy)
+	}
+	return jobType.Handle(func(ctx context.Context, d *rheo.Delivery, _ T) error { return h.handle(ctx, d) })
+}
+
+type typeHandler struct {
+	classes *classes
+	work    rheo.TypeHandler
+	policy  rheo.Policy
+}
+
+// handle puts the policy inside, so that panics and timeouts reach runJob as errors.
+func (h *typeHandler) handle(ctx context.Context, d *rheo.Delivery) error {
+	policy := h.policy
+	state, isInConsumer := ctx.Value(callKey{}).(*call)
+	if isInConsumer {
+		state.hasRow.Store(true)
+		state.consumer.completePolicy(&policy)
+	}
+	q := h.classes.find(d.Stream)
+	isOwn := q != nil && d.Group == q.group.Name()
+	switch {
+	case !isOwn && isInConsumer:
+		return fmt.Errorf("%w: the handler is for another queue than the group %q of stream %q; pass jobs.Handle the table that runs it",
+			rheo.ErrInvalid, d.Group, d.Stream)
+	case !isOwn:
+		return rheo.Route(h.work.With(policy))(context.WithValue(ctx, runKey{}, new(run)), d)
+	case isInConsumer && state.hasUnsaved(): // middleware has called us again after a success
+		return nil
+	case !rheohook.Jobs.IsStrict(d): // a strict group has no last failure, and warns of a policy that expects one
+		policy.OnLastFailure = saveLastFailure(policy.OnLastFailure)
+	}
+	batchID := d.Metadata[batchEntry]
+	err := q.handleJob(ctx, d, rheo.Route(h.work.With(policy)))
+	if !isInConsumer && batchID != "" { // nobody else would
+		if err := newBatchWatcher(h.classes).publishReady(ctx, []string{batchID}); err != nil {
+			q.warn(ctx, "cannot start the last job of a batch; run the queue with Table.Run, which tries again", err)
 		}
-		switch {
-		case !isOwn && isInConsumer:
-			return fmt.Errorf("%w: the handler is for the group %q of stream %q; pass jobs.Handle the table that runs it",
-				rheo.ErrInvalid, q.group.Name(), q.stream.Name())
-		case !isOwn:
-			return plain(context.WithValue(ctx, runKey{}, new(run)), d)
-		case rheohook.Jobs.IsStrict(d): // such a group has no last failure, and warns of a policy that expects one
-			return q.handleJob(ctx, d, plain)
-		}
-		return q.handleJob(ctx, d, saving)
-	})
+	}
+	return err
 }
 
 // run is one call of a job's handler. Its queue is nil if the delivery has no row.
@@ -59,7 +86,8 @@ type run struct {
 	// keepSaving calls saveUntilEnd with the handler's own context, which a policy doesn't pass to OnLastFailure.
 	keepSaving func(*jobtable.Outcome) (Status, error)
 
-	result        atomic.Pointer[string]
+	output        storehook.JobOutput
+	savedProgress string      // only saveProgress uses it
 	hasCompleteTx atomic.Bool // CompleteTx has worked, but its transaction may have rolled back
 	isIgnored     bool
 	hasFailed     bool // OnLastFailure has tried to save the job, and got lastStatus and lastErr
@@ -68,6 +96,7 @@ type run struct {
 
 	isSaving atomic.Bool   // the handler has returned
 	ended    chan struct{} // closed after the save
+	end      func()        // from watchRun
 }
 
 // runKey is the key of the *run in a handler's context.
@@ -101,18 +130,45 @@ func (q *queue) runJob(ctx context.Context, r *run, next rheo.Handler) error {
 	defer cancel(nil)
 	r.cancel = cancel
 	r.keepSaving = func(o *jobtable.Outcome) (Status, error) { return r.saveUntilEnd(ctx, o) }
-	defer q.watchRun(ctx, r)()
+	r.end = q.watchRun(ctx, r)
+	isPostponed := false
+	defer func() {
+		if !isPostponed {
+			r.end()
+		}
+	}()
 
 	err := next(workCtx, r.delivery)
 	r.isSaving.Store(true)
+	state, isInConsumer := ctx.Value(callKey{}).(*call)
+	isPostponed = err == nil && isInConsumer && r.maySaveLater() && state.postpone(r)
+	if isPostponed {
+		return nil
+	}
 	saved, saveErr := r.saveResult(workCtx, err)
+	return chooseReply(err, saved, saveErr)
+}
+
+// maySaveLater is false for a unique job, which must free its key before the worker's next job can run into it.
+func (r *run) maySaveLater() bool {
+	return !r.row.IsUnique && !r.isIgnored && !r.hasFailed && !rheohook.Jobs.IsAckedTx(r.delivery)
+}
+
+// saveSuccess ends a postponed run, and returns what the consumer should get from its handler.
+func (r *run) saveSuccess(ctx context.Context) error {
+	defer r.end()
+	saved, saveErr := r.saveUntilEnd(ctx, &jobtable.Outcome{Status: jobtable.Succeeded})
+	return chooseReply(nil, saved, saveErr)
+}
+
+func chooseReply(result error, saved Status, saveErr error) error {
 	switch {
 	case saved == Succeeded, saved == Cancelled:
 		return nil
-	case errors.Is(saveErr, errTakenOver), saveErr != nil && err == nil:
+	case errors.Is(saveErr, errTakenOver), saveErr != nil && result == nil:
 		return rheo.Release(rereadDelay)
 	}
-	return err
+	return result
 }
 
 // saveResult returns the job's status once the handler's result has been saved.
@@ -171,9 +227,20 @@ func saveLastFailure(notify func(context.Context, *rheo.Delivery, error) error) 
 // [Table.CompleteTx], so call it before that. The result may be any bytes, and is stored whole. If the database refuses
 // it, for example because it exceeds MySQL's max_allowed_packet, the job ends without a result, and its Error says why.
 func SetResult(ctx context.Context, result string) {
-	if r, ok := ctx.Value(runKey{}).(*run); ok {
-		r.result.Store(&result)
+	for _, output := range listOutputs(ctx) {
+		output.Result.Store(&result)
 	}
+}
+
+// listOutputs returns the output of the handler's run and that of a test, as far as ctx has them.
+func listOutputs(ctx context.Context) (outputs []*storehook.JobOutput) {
+	if r, ok := ctx.Value(runKey{}).(*run); ok {
+		outputs = append(outputs, &r.output)
+	}
+	if watched := storehook.FindJobOutput(ctx); watched != nil {
+		outputs = append(outputs, watched)
+	}
+	return outputs
 }
 
 // CompleteTx marks the job whose handler has ctx as succeeded, if tx commits. Call it last in a [rheo.InTx] handler, so

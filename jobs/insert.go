@@ -3,17 +3,17 @@ package jobs
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/jobtable"
-	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/internal/rheohook"
 )
 
-const insertAction = "insert a job"
+const (
+	insertAction     = "insert a job"
+	insertManyAction = "insert jobs"
+)
 
 // Insert adds a job that runs after delay, and returns its ID. If the event is [Unique] and its twin is unfinished,
 // Insert adds nothing, and returns the twin's ID with isNew set to false.
@@ -23,23 +23,16 @@ const insertAction = "insert a job"
 //
 // If the error is [rheo.ErrAmbiguous], the job may have been inserted. Pass the ID to [Table.Get] to find out.
 func (t *Table[X]) Insert(ctx context.Context, event rheo.Event, delay time.Duration) (id string, isNew bool, err error) {
-	q := t.queue
-	request, err := q.prepareInsert(&event, delay)
+	return t.InsertAt(ctx, event, time.Now().Add(delay))
+}
+
+// InsertAt is like [Table.Insert], for a job that runs at the given time, or at once if that has passed.
+func (t *Table[X]) InsertAt(ctx context.Context, event rheo.Event, at time.Time) (id string, isNew bool, err error) {
+	job, err := t.classes.prepareJob(&Request{Event: event, At: at})
 	if err != nil {
 		return "", false, wrapError(insertAction, err)
 	}
-	var inserted string
-	err = q.pool.RunTx(ctx, func(ctx context.Context, tx jobtable.Tx) (err error) {
-		inserted, err = q.insert(ctx, tx, request)
-		return err
-	})
-	if errors.Is(err, rheo.ErrAmbiguous) {
-		return request.id, false, wrapError(insertAction, err)
-	}
-	if err != nil {
-		return "", false, wrapError(insertAction, err)
-	}
-	return inserted, inserted == request.id, nil
+	return describeOne(t.insert(ctx, []*newJob{job}))
 }
 
 // InsertTx is like [Table.Insert], but runs in your transaction, so the job exists if and only if that commits. A
@@ -50,89 +43,82 @@ func (t *Table[X]) Insert(ctx context.Context, event rheo.Event, delay time.Dura
 // a second connection of the store's pool. If the pool has none to spare, the job is still inserted correctly, but your
 // transaction can then also deadlock with a running twin, or after another's rollback.
 func (t *Table[X]) InsertTx(ctx context.Context, tx X, event rheo.Event, delay time.Duration) (id string, isNew bool, err error) {
-	q := t.queue
-	bound, err := rheohook.Jobs.BindTx(q.stream.Client(), ctx, t.txs.Tx(tx))
+	return t.InsertAtTx(ctx, tx, event, time.Now().Add(delay))
+}
+
+// InsertAtTx is like [Table.InsertAt], but runs in your transaction, as [Table.InsertTx] does.
+func (t *Table[X]) InsertAtTx(ctx context.Context, tx X, event rheo.Event, at time.Time) (id string, isNew bool, err error) {
+	job, err := t.classes.prepareJob(&Request{Event: event, At: at})
 	if err != nil {
 		return "", false, wrapError(insertAction, err)
 	}
-	request, err := q.prepareInsert(&event, delay)
-	if err != nil {
-		return "", false, wrapError(insertAction, err)
-	}
-	id, err = q.insert(ctx, bound, request)
-	return id, id == request.id, wrapError(insertAction, err)
+	return describeOne(t.insertTx(ctx, tx, []*newJob{job}))
 }
 
-// insertRequest is a job that has been validated.
-type insertRequest struct {
-	id        string
-	event     rheo.Event
-	runAt     time.Time
-	isDelayed bool
-	hasTime   bool // the user has set the event's timestamp
+func describeOne(inserted []Inserted, insertErr error) (id string, isNew bool, err error) {
+	if len(inserted) == 0 {
+		return "", false, wrapError(insertAction, insertErr)
+	}
+	return inserted[0].ID, inserted[0].IsNew, wrapError(insertAction, insertErr)
 }
 
-func (q *queue) prepareInsert(event *rheo.Event, delay time.Duration) (*insertRequest, error) {
-	if event.ID != "" {
-		return nil, errkind.Invalidf("event", "has the ID %q, but Insert chooses its own; "+
-			"to run a job once for each ID, pass the event to the stream's Append or Schedule", event.ID)
-	}
-	now := time.Now()
-	r := &insertRequest{event: *event, runAt: now.Add(max(delay, 0)), isDelayed: delay > 0, hasTime: !event.Timestamp.IsZero()}
-	r.event.ID = jobtable.NewEventID(q.stream.Name(), now)
-	r.id = jobtable.JobID(q.stream.Name(), r.event.ID)
-	if !r.hasTime {
-		r.event.Timestamp = now
-	}
-	return r, rheohook.Jobs.PrepareEvent(q.stream, &r.event)
+// Request is a job to insert.
+type Request struct {
+	Event rheo.Event
+	// At is when the job is due. Default: now.
+	At time.Time
 }
 
-// insert returns the ID of the new job or of its twin.
-func (q *queue) insert(ctx context.Context, tx jobtable.Tx, r *insertRequest) (id string, err error) {
-	event := r.event
-	if r.isDelayed && !r.hasTime {
-		event.Timestamp = r.runAt
+// Inserted is the result of a [Request]. For a unique job that wasn't added, ID is the twin's and IsNew is false.
+type Inserted struct {
+	ID    string
+	IsNew bool
+}
+
+// InsertMany is like [Table.InsertAt] for any number of jobs, and returns a result for each. It adds all of them or none,
+// apart from duplicates, which include those of an earlier request in the list. It writes their rows together, and makes
+// one append for each priority and 10,000 jobs.
+func (t *Table[X]) InsertMany(ctx context.Context, requests []Request) ([]Inserted, error) {
+	jobs, err := t.classes.prepareJobs(requests, "")
+	if err != nil || len(jobs) == 0 {
+		return nil, wrapError(insertManyAction, err)
 	}
-	addRow := func(stream *jobtable.Stream) (string, error) {
-		return q.table.Insert(ctx, tx, q.table.NewRow(stream, q.group.Name(), r.id, (*match.Event)(&event), r.runAt))
+	inserted, err := t.insert(ctx, jobs)
+	return inserted, wrapError(insertManyAction, err)
+}
+
+// InsertManyTx is like [Table.InsertMany], but runs in your transaction, as [Table.InsertTx] does. Roll back if it fails.
+func (t *Table[X]) InsertManyTx(ctx context.Context, tx X, requests []Request) ([]Inserted, error) {
+	jobs, err := t.classes.prepareJobs(requests, "")
+	if err != nil || len(jobs) == 0 {
+		return nil, wrapError(insertManyAction, err)
 	}
-	id, err = addRow(q.known.Load())
-	if errors.Is(err, jobtable.ErrStreamChanged) {
-		var stream *jobtable.Stream
-		stream, err = q.followRecreation(ctx, tx)
-		if err == nil {
-			id, err = addRow(stream)
+	inserted, err := t.insertTx(ctx, tx, jobs)
+	return inserted, wrapError(insertManyAction, err)
+}
+
+// insert returns the jobs' own IDs along with ErrAmbiguous.
+func (t *Table[X]) insert(ctx context.Context, jobs []*newJob) (inserted []Inserted, err error) {
+	err = t.queue.pool.RunTx(ctx, func(ctx context.Context, tx jobtable.Tx) (err error) {
+		inserted, err = addJobs(ctx, tx, jobs)
+		return err
+	})
+	if err == nil {
+		return inserted, nil
+	}
+	inserted = nil
+	if errors.Is(err, rheo.ErrAmbiguous) {
+		for _, job := range jobs {
+			inserted = append(inserted, Inserted{ID: job.id})
 		}
 	}
-	if err != nil || id != r.id {
-		return id, err
-	}
-	if r.isDelayed && !r.hasTime {
-		event.Timestamp = time.Time{} // the time of the append
-	}
-	if err := publish(ctx, tx, q.stream, &event, r.isDelayed, r.runAt); err != nil {
-		_ = q.table.Remove(ctx, tx, id) // the user may still commit; if this fails too, the transaction can't
-		return "", err
-	}
-	return id, nil
+	return inserted, err
 }
 
-func publish(ctx context.Context, tx jobtable.Tx, stream *rheo.Stream, event *rheo.Event, isDelayed bool, at time.Time) error {
-	if isDelayed {
-		return stream.ScheduleTx(ctx, tx.(rheo.Tx), rheo.ScheduledEvent{Event: *event, At: at})
-	}
-	return stream.AppendTx(ctx, tx.(rheo.Tx), *event)
-}
-
-// followRecreation returns the stream that now has the queue's name, to which an append would go as well.
-func (q *queue) followRecreation(ctx context.Context, tx jobtable.Tx) (*jobtable.Stream, error) {
-	stream, err := tx.FindStream(ctx, q.stream.Name())
+func (t *Table[X]) insertTx(ctx context.Context, tx X, jobs []*newJob) ([]Inserted, error) {
+	bound, err := rheohook.Jobs.BindTx(t.queue.stream.Client(), ctx, t.txs.Tx(tx))
 	if err != nil {
 		return nil, err
 	}
-	if !slices.Contains(stream.Queues, q.asRecorded()) { // don't remember the stream, because tx may roll back
-		return stream, tx.RecordQueue(ctx, stream.Name, q.asRecorded())
-	}
-	q.known.Store(stream)
-	return stream, nil
+	return addJobs(ctx, bound, jobs)
 }

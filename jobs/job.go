@@ -18,6 +18,7 @@ type Status string
 
 // The last three statuses mean that the job has finished.
 const (
+	Waiting   Status = "waiting"   // the last job of a batch that is unfinished
 	Queued    Status = "queued"    // new, delayed, snoozed, between two steps, or interrupted by a deploy
 	Running   Status = "running"   // also after a crash, until the job is redelivered
 	Retrying  Status = "retrying"  // an attempt has failed, and another will follow
@@ -41,17 +42,22 @@ type Job struct {
 	Error string
 	// Result is what the handler passed to [SetResult].
 	Result string
+	// Progress is what the latest attempt last passed to [SetProgress].
+	Progress string
 	// RunAt is when the job was first due, and UpdatedAt is when its row last changed.
 	RunAt, UpdatedAt time.Time
 }
 
-func newJob(r *jobtable.Row) Job {
+func describeJob(r *jobtable.Row) Job {
 	job := Job{
 		ID: r.ID, Stream: r.Stream, Type: r.Type, Key: r.Key, Args: r.Args, Status: Status(r.Status), Attempt: r.Attempt, Error: r.Error,
 		RunAt: time.UnixMicro(r.RunAt).UTC(), UpdatedAt: time.UnixMicro(r.UpdatedAt).UTC(),
 	}
 	if r.Result != nil {
 		job.Result = *r.Result
+	}
+	if r.Progress != nil {
+		job.Progress = *r.Progress
 	}
 	return job
 }
@@ -66,7 +72,7 @@ func (t *Table[X]) Get(ctx context.Context, id string) (Job, error) {
 	if err != nil {
 		return Job{}, wrapError("get a job", err)
 	}
-	return newJob(r), nil
+	return describeJob(r), nil
 }
 
 func newNotFoundError(id string) error {
@@ -117,7 +123,7 @@ func (t *Table[X]) List(ctx context.Context, status Status, limit int) ([]Job, e
 	}
 	jobs := make([]Job, len(rows))
 	for i, r := range rows {
-		jobs[i] = newJob(r)
+		jobs[i] = describeJob(r)
 	}
 	return jobs, nil
 }

@@ -1,16 +1,16 @@
-// Package jobs adds a job table to a group on PostgreSQL, MySQL, MariaDB or SQLite. Each job gets a row with its
-// status, attempt and result, so that you can list jobs, cancel them before or while they run, and make them unique
-// until they have finished.
+// Package jobs runs background jobs on PostgreSQL, MySQL, MariaDB or SQLite. Each job has a row with its status, attempts,
+// progress and result. Jobs can be delayed, periodic, unique or urgent, can wait for a batch of others, and can be
+// cancelled before or while they run.
 //
-//	table, err := jobs.New(ctx, workers, txs, nil)
+//	mail, err := jobs.Open(ctx, client, txs, "mail", nil)
 //	...
-//	id, isNew, err := table.Insert(ctx, jobs.Unique(Download.New(videoID, video)), 0)
+//	id, isNew, err := mail.Insert(ctx, Reset.New(userID, reset), 0)
 //	...
-//	handler := rheo.Route(jobs.Handle(table, Download, download, rheo.Policy{MaxAttempts: 5}))
-//	err = table.Run(ctx, handler, nil)
+//	handler := rheo.Route(jobs.Handle(mail, Reset, sendReset, rheo.Policy{MaxAttempts: 5}))
+//	err = mail.Run(ctx, handler, nil)
 //
-// To find jobs, see their attempts, and retry or cancel many of them, use an [Admin]. See docs/guides/job-patterns.md in
-// the repository for a guide.
+// To find jobs, see their attempts, and retry or cancel many of them, use an [Admin]. See docs/guides/background-jobs.md
+// in the repository for a guide.
 //
 // # Guarantees
 //
@@ -21,6 +21,7 @@
 //   - Once a job has finished, its status agrees with what its handler did, and it runs again only if you retry it, or if
 //     it has failed and you redrive or replay it. The result of a handler that has lost its lease may not count.
 //   - A unique job never runs beside its twin, except in a handler that has lost its lease.
+//   - The last job of a batch is published once, after all members have finished.
 //
 // # Jobs whose events are gone
 //
@@ -39,7 +40,7 @@ package jobs
 //   - Each start gives the row a new random version, and a save succeeds only if the row still has the version of its
 //     run. A handler that has lost its lease therefore can't overwrite the run that has replaced it.
 //
-// Read insert.go, start.go and handle.go first. A twin is another job with the same unique key. The rows and their SQL
+// Read add.go, start.go, handle.go and workers.go first. A twin is another job with the same unique key. The rows and their SQL
 // are in internal/jobtable, and the store runs that SQL. The tests need drivers, and are in internal/tests/jobstest.
 
 import (
@@ -65,6 +66,16 @@ type Options struct {
 	// Table is the name of the SQL table. On PostgreSQL and MySQL it may include a schema, as in "work.jobs". Default:
 	// "rheo_jobs".
 	Table string
+	// Priorities lists the priorities besides [Normal] with which this process inserts jobs. It works only with [Open].
+	// Default: none.
+	Priorities []Priority
+}
+
+func (o *Options) listPriorities() []Priority {
+	if o == nil {
+		return nil
+	}
+	return o.Priorities
 }
 
 func (o *Options) tableName() string {
@@ -76,16 +87,22 @@ func (o *Options) tableName() string {
 }
 
 // Table manages the jobs of one queue, which is a stream with a group. X is your transaction type. Create one with
-// [New]. It is safe for concurrent use.
+// [Open] or [New]. It is safe for concurrent use.
 //
 // Queues can share a SQL table. Get, List, Cancel, CancelKey and RemoveOld then cover the jobs of all of those
 // that are in the same store.
 type Table[X any] struct {
-	queue *queue
-	txs   rheo.Transactor[X]
+	queue   *queue // that of the normal priority
+	classes *classes
+	txs     rheo.Transactor[X]
 }
 
-// queue is the part of a Table that doesn't depend on the transaction type.
+func newTable[X any](q *queue, txs rheo.Transactor[X]) *Table[X] {
+	q.isDeclared = true
+	return &Table[X]{queue: q, classes: &classes{byPriority: map[Priority]*queue{Normal: q}}, txs: txs}
+}
+
+// queue is one stream of a Table, with its group.
 type queue struct {
 	pool    jobtable.Pool
 	table   *jobtable.Table
@@ -94,15 +111,18 @@ type queue struct {
 	process string
 	logger  *slog.Logger
 
+	classOf    string // the name of the table's own stream, unless this is it
+	isDeclared bool   // this process may insert into the stream
+
 	// known is the stream as this process last read it. A statement that adds a row checks that it still exists.
 	known    atomic.Pointer[jobtable.Stream]
-	running  runningJobs
-	warnedAt sync.Map // an *atomic.Int64 in Unix seconds for each message
+	running  *runningJobs // of all classes
+	warnedAt sync.Map     // an *atomic.Int64 in Unix seconds for each message
 }
 
-// New returns the job table for a group, and creates or upgrades the SQL table. Call it at startup in every
-// process that inserts or runs jobs; it is safe for many processes to do so at once. If you create the table with your
-// own migration tool (see [Schema]), New needs no right to create tables.
+// New is like [Open] for a group that you have created yourself, but its table has no priorities, raises no limits and
+// removes no old jobs. Both create or upgrade the SQL table. If you do that with your own migration tool (see [Schema]),
+// they need no right to create tables.
 //
 // Unless you have chosen an ordering for the group, New changes it to [rheo.OrderingNone], so that jobs with the same
 // key run in parallel.
@@ -116,11 +136,22 @@ func New[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], 
 		return nil, wrapError(action, fmt.Errorf("%w: New needs a group and a transactor, but one of them is nil; "+
 			"jobs can be kept only on PostgreSQL, MySQL, MariaDB and SQLite", rheo.ErrInvalid))
 	}
+	if len(options.listPriorities()) > 0 {
+		return nil, wrapError(action, errkind.Invalidf("Options.Priorities", "works only with jobs.Open"))
+	}
 	q, err := openQueue(ctx, group, txs, options.tableName())
 	if err != nil {
 		return nil, wrapError(action, err)
 	}
-	return &Table[X]{queue: q, txs: txs}, nil
+	return newTable(q, txs), nil
+}
+
+// newQueue returns a queue that has yet to get its table.
+func newQueue(pool jobtable.Pool, group *rheo.Group) *queue {
+	stream := group.Stream()
+	logger, process := rheohook.Jobs.Describe(stream.Client())
+	logger = logger.With(slog.String("stream", stream.Name()), slog.String("group", group.Name()))
+	return &queue{pool: pool, group: group, stream: stream, process: process, logger: logger, running: new(runningJobs)}
 }
 
 func openQueue[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], name string) (*queue, error) {
@@ -129,11 +160,7 @@ func openQueue[X any](ctx context.Context, group *rheo.Group, txs rheo.Transacto
 	if err != nil {
 		return nil, err
 	}
-	q := &queue{pool: pool, group: group, stream: group.Stream()}
-	logger, process := rheohook.Jobs.Describe(client)
-	q.logger = logger.With(slog.String("stream", q.stream.Name()), slog.String("group", group.Name()))
-	q.process = process
-
+	q := newQueue(pool, group)
 	named, err := jobtable.OpenNamed(pool, name)
 	if err != nil {
 		return nil, err
@@ -156,6 +183,7 @@ func openQueue[X any](ctx context.Context, group *rheo.Group, txs rheo.Transacto
 	if err != nil {
 		return nil, err
 	}
+	logger, _ := rheohook.Jobs.Describe(client)
 	for _, text := range advice {
 		logger.WarnContext(ctx, text)
 	}
@@ -182,7 +210,7 @@ func locateInTx[X any](ctx context.Context, client *rheo.Client, txs rheo.Transa
 }
 
 func (q *queue) asRecorded() jobtable.Queue {
-	return jobtable.Queue{Name: q.table.Name, Group: q.group.Name()}
+	return jobtable.Queue{Name: q.table.Name, Group: q.group.Name(), ClassOf: q.classOf}
 }
 
 // refreshStream reads the stream, and makes sure that it records the queue.
@@ -213,7 +241,7 @@ func removeDefaultOrdering(ctx context.Context, group *rheo.Group) error {
 	return err
 }
 
-// Stream returns the queue's stream, for example to call [rheo.Stream.Repeat] for a periodic job.
+// Stream returns the queue's stream, which has the jobs of normal priority.
 func (t *Table[X]) Stream() *rheo.Stream { return t.queue.stream }
 
 // listSources returns the streams of this store that share the table.
@@ -221,21 +249,13 @@ func (q *queue) listSources(ctx context.Context) ([]jobtable.Source, error) {
 	infos, err := q.stream.Client().Streams(store.AllowPending(ctx))
 	var sources []jobtable.Source
 	for i := range infos {
-		stream := describeStream(&infos[i])
+		stream := rheohook.Jobs.DescribeStream(&infos[i])
 		isInTable := func(other jobtable.Queue) bool { return other.Name == q.table.Name }
 		if stream.Name == q.stream.Name() || slices.ContainsFunc(stream.Queues, isInTable) {
 			sources = append(sources, jobtable.Source{Table: q.table, Stream: stream})
 		}
 	}
 	return sources, err
-}
-
-func describeStream(info *rheo.StreamInfo) *jobtable.Stream {
-	stream := &jobtable.Stream{Name: info.Name, ID: info.ID, Partitions: info.Config.Partitions}
-	for _, table := range info.JobTables {
-		stream.Queues = append(stream.Queues, jobtable.Queue(table))
-	}
-	return stream
 }
 
 // warn logs each message at most once a minute, because an outage makes every job fail in the same way.

@@ -60,7 +60,8 @@ func (a *Admin) PlanCancel(ctx context.Context, filter Filter) (plan *Plan, err 
 // Applying the plan makes them [Queued] and runs them again, even in a group whose later jobs have already run.
 //
 // A job keeps its ID, its RunAt and its attempts, and loses its result. One whose RunAt is still ahead waits for it. If
-// retention has removed a job's event, the event is appended again, so the stream's other groups get it again too.
+// retention has removed a job's event, the event is appended again, so the stream's other groups get it again too. The last job
+// of a batch that was cancelled while it was [Waiting] waits again.
 func (a *Admin) PlanRetry(ctx context.Context, filter Filter) (plan *Plan, err error) {
 	s, err := a.selectForChange(ctx, &filter)
 	if err == nil {
@@ -121,7 +122,25 @@ func (s *selection) planCancel(ctx context.Context, withScheduled bool) (*Plan, 
 			p.addRow(r)
 		}
 	}
+	p.rows = putWaitingFirst(p.rows)
 	return p, nil
+}
+
+// putWaitingFirst keeps the cancellation of a batch's members from starting its last job.
+func putWaitingFirst(rows []*jobtable.Row) []*jobtable.Row {
+	waiting, others := splitRows(rows, (*jobtable.Row).IsUnpublished)
+	return append(waiting, others...)
+}
+
+func splitRows(rows []*jobtable.Row, isChosen func(*jobtable.Row) bool) (chosen, others []*jobtable.Row) {
+	for _, r := range rows {
+		if isChosen(r) {
+			chosen = append(chosen, r)
+		} else {
+			others = append(others, r)
+		}
+	}
+	return chosen, others
 }
 
 func (s *selection) planRetry(ctx context.Context) (*Plan, error) {

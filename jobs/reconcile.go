@@ -30,25 +30,21 @@ const (
 // keepReconciling returns when ctx is cancelled. No error ends the consumer.
 func (c *companion) keepReconciling(ctx context.Context) {
 	var known letterSummary
-	var sweeps []*sweep
-	for _, status := range []string{jobtable.Running, jobtable.Queued, jobtable.Retrying, jobtable.Cancelled} {
-		sweeps = append(sweeps, &sweep{status: status, quietTime: sweepInterval})
+	var sweeps []*jobtable.Sweep
+	for _, status := range []string{jobtable.Waiting, jobtable.Running, jobtable.Queued, jobtable.Retrying, jobtable.Cancelled} {
+		sweeps = append(sweeps, &jobtable.Sweep{Status: status})
 	}
+	const message = "cannot compare the jobs with their events; trying again"
 	var tasks sync.WaitGroup
-	tasks.Go(func() { c.repeat(ctx, letterInterval, func() error { return c.checkLetters(ctx, &known) }) })
-	c.repeat(ctx, sweepInterval, func() (err error) {
-		for _, s := range sweeps {
-			err = errors.Join(err, c.advanceSweep(ctx, s))
-		}
-		return err
-	})
+	tasks.Go(func() { c.repeat(ctx, letterInterval, message, func() error { return c.checkLetters(ctx, &known) }) })
+	c.repeat(ctx, sweepInterval, message, func() error { return c.advanceSweeps(ctx, sweepInterval, sweeps) })
 	tasks.Wait()
 }
 
-func (c *companion) repeat(ctx context.Context, interval time.Duration, step func() error) {
+func (c *companion) repeat(ctx context.Context, interval time.Duration, warning string, step func() error) {
 	for ctx.Err() == nil {
 		if err := step(); err != nil {
-			c.warn(ctx, "cannot compare the jobs with their events; trying again", err)
+			c.warn(ctx, warning, err)
 		}
 		timing.WaitUnlessEnded(interval, ctx.Done())
 	}
@@ -59,9 +55,7 @@ func (c *companion) repeat(ctx context.Context, interval time.Duration, step fun
 // a dead letter ends it.
 func (c *companion) AfterDrain(ctx context.Context) {
 	err := c.checkLetters(ctx, new(letterSummary))
-	for _, status := range []string{jobtable.Queued, jobtable.Retrying} {
-		err = errors.Join(err, c.advanceSweep(ctx, &sweep{status: status}))
-	}
+	err = errors.Join(err, c.advanceSweeps(ctx, 0, []*jobtable.Sweep{{Status: jobtable.Queued}, {Status: jobtable.Retrying}}))
 	if err != nil {
 		c.warn(ctx, "cannot compare the jobs with their events; the next run tries again", err)
 	}
@@ -130,41 +124,49 @@ func (c *companion) checkLetters(ctx context.Context, known *letterSummary) erro
 	return nil
 }
 
-// sweep is a cursor in the jobs of one status that are due but haven't changed for quietTime.
-type sweep struct {
-	status    string
-	quietTime time.Duration
-	after     *jobtable.Row // nil at the beginning
-}
-
-// advanceSweep reconciles pages of jobs until it has checked one that is healthy, so that a backlog costs next to nothing.
-func (c *companion) advanceSweep(ctx context.Context, s *sweep) error {
-	for {
-		concluded, err := c.sweepPage(ctx, s)
-		if err != nil || concluded == 0 || s.after == nil {
-			return err
-		}
+// advanceSweeps reconciles the jobs that are due but haven't changed for quietTime. Each sweep stops once it has checked a
+// page that is healthy, so that a backlog costs next to nothing.
+func (c *companion) advanceSweeps(ctx context.Context, quietTime time.Duration, sweeps []*jobtable.Sweep) (err error) {
+	for len(sweeps) > 0 && err == nil {
+		sweeps, err = c.sweepPages(ctx, time.Now().Add(-quietTime), sweeps)
 	}
+	return err
 }
 
-func (c *companion) sweepPage(ctx context.Context, s *sweep) (concluded int, err error) {
+// sweepPages returns the sweeps that should continue.
+func (c *companion) sweepPages(ctx context.Context, quietSince time.Time, sweeps []*jobtable.Sweep) (next []*jobtable.Sweep, err error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
 	stream, err := c.findStream(ctx)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	quietSince := time.Now().Add(-s.quietTime)
-	rows, err := c.table.ListDue(ctx, stream.ID, s.status, s.after, quietSince, sweepPage)
+	for _, s := range sweeps {
+		if s.Status != jobtable.Waiting {
+			s.DueBefore = quietSince
+		}
+	}
+	pages, err := c.table.AdvanceSweeps(ctx, stream.ID, sweepPage, sweeps...)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	s.after = nil
-	if len(rows) == sweepPage {
-		last := *rows[sweepPage-1]
-		s.after = &last
+	for _, r := range pages[jobtable.Waiting] {
+		c.batches.note(r.ID)
 	}
-	rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return r.Group != c.group.Name() || r.UpdatedAt >= quietSince.UnixMicro() })
+	for _, s := range sweeps {
+		concluded, concludeErr := c.concludeQuiet(ctx, pages[s.Status], quietSince)
+		err = errors.Join(err, concludeErr)
+		if concluded > 0 && !s.IsAtStart() {
+			next = append(next, s)
+		}
+	}
+	return next, err
+}
+
+func (c *companion) concludeQuiet(ctx context.Context, rows []*jobtable.Row, quietSince time.Time) (concluded int, err error) {
+	rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool {
+		return r.Group != c.group.Name() || r.UpdatedAt >= quietSince.UnixMicro() || r.Status == jobtable.Waiting
+	})
 	if len(rows) == 0 {
 		return 0, nil
 	}

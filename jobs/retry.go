@@ -30,6 +30,13 @@ func (p *Plan) retryRows(ctx context.Context, planned []*jobtable.Row, outcome *
 	}
 	rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return !r.IsFinished() || r.IsErased || r.Version != versions[r.ID] })
 	outcome.skip(changedMeanwhile, len(planned)-len(rows))
+	unpublished, rows := splitRows(rows, (*jobtable.Row).IsUnpublished)
+	waiting, _, err := jobtable.RequeueAll(ctx, unpublished, func(r *jobtable.Row) bool { return r.Repeat(0, 0) })
+	outcome.Changed += len(waiting)
+	if err != nil {
+		return err
+	}
+	outcome.skip(changedMeanwhile, len(unpublished)-len(waiting))
 	for group, ofGroup := range p.splitByGroup(rows) {
 		if err := p.retryInGroup(ctx, group, ofGroup, outcome); err != nil {
 			return err
@@ -105,7 +112,10 @@ func (p *Plan) publishAgain(ctx context.Context, stream *rheo.Stream, old *jobta
 		if err != nil || !isSwapped {
 			return err
 		}
-		return publish(ctx, tx, stream, &event, time.Until(runAt) > 0, runAt)
+		if time.Until(runAt) > 0 {
+			return stream.ScheduleTx(ctx, tx.(rheo.Tx), rheo.ScheduledEvent{Event: event, At: runAt})
+		}
+		return stream.AppendTx(ctx, tx.(rheo.Tx), event)
 	})
 	switch {
 	case err != nil:

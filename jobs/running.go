@@ -2,14 +2,17 @@ package jobs
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// One goroutine polls for the cancellations of all the jobs that a queue is running in this process. The first job
-// starts it and the last one stops it, so that it also works in a consumer that the table didn't make.
+// One goroutine polls for the cancellations of all the jobs that a table is running in this process, and another saves their
+// progress. The first job starts them and the last one stops them, so that they also work in a consumer that the table didn't
+// make.
 
 const cancelInterval = 400 * time.Millisecond
 
@@ -22,12 +25,12 @@ type runningJobs struct {
 
 // watchRun cancels the run's context if its job is cancelled before end is called.
 func (q *queue) watchRun(ctx context.Context, r *run) (end func()) {
-	running := &q.running
+	running := q.running
 	running.mu.Lock()
 	defer running.mu.Unlock()
 	if running.count == 0 {
 		running.byID = make(map[string]*run)
-		running.stopPolling = q.startPolling(ctx, r.row.StreamID)
+		running.stopPolling = q.startPolling(ctx)
 	}
 	running.count++
 	running.byID[r.row.ID] = r
@@ -57,6 +60,12 @@ func (j *runningJobs) find(id string) *run {
 	return j.byID[id]
 }
 
+func (j *runningJobs) list() []*run {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return slices.Collect(maps.Values(j.byID))
+}
+
 // awaitSave waits if an earlier run of the job has only its save left. After an outage that has outlasted the lease, the
 // redelivery would otherwise race with that save, and could repeat a job that has succeeded.
 func (j *runningJobs) awaitSave(ctx context.Context, id string) {
@@ -70,29 +79,32 @@ func (j *runningJobs) awaitSave(ctx context.Context, id string) {
 	}
 }
 
-func (q *queue) startPolling(ctx context.Context, streamID string) (stop func()) {
+func (q *queue) startPolling(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var polling sync.WaitGroup
-	polling.Go(func() {
-		for {
-			timing.WaitUnlessEnded(cancelInterval, ctx.Done())
-			if ctx.Err() != nil {
-				return
-			}
-			q.cancelRuns(ctx, streamID)
-		}
-	})
+	polling.Go(func() { repeatAfterWait(ctx, cancelInterval, q.cancelRuns) })
+	polling.Go(func() { repeatAfterWait(ctx, progressInterval, q.running.saveProgress) })
 	return func() {
 		cancel()
 		polling.Wait()
 	}
 }
 
-func (q *queue) cancelRuns(ctx context.Context, streamID string) {
+func repeatAfterWait(ctx context.Context, interval time.Duration, step func(context.Context)) {
+	for {
+		timing.WaitUnlessEnded(interval, ctx.Done())
+		if ctx.Err() != nil {
+			return
+		}
+		step(ctx)
+	}
+}
+
+func (q *queue) cancelRuns(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	// Jobs continue while the database is unreachable, which the consumer reports.
-	stopping, _ := q.table.ListStopping(limited, streamID)
+	stopping, _ := q.table.ListStopping(limited)
 	for _, job := range stopping {
 		r := q.running.find(job.ID)
 		if r != nil {

@@ -22,7 +22,8 @@ var saveBackoff = timing.Backoff{Min: 20 * time.Millisecond, Max: 500 * time.Mil
 func (r *run) completeOutcome(o *jobtable.Outcome) {
 	o.Version = r.row.Version
 	o.Duration = time.Since(r.began)
-	o.Result = r.result.Load()
+	o.Result = r.output.Result.Load()
+	o.Progress = r.output.Progress.Load()
 }
 
 // saveUntilEnd saves the run's outcome, and returns the status that the job has afterwards. It keeps trying for as
@@ -108,10 +109,13 @@ func (r *run) completeIn(ctx context.Context, tx jobtable.Tx) (err error) {
 	o := &jobtable.Outcome{Status: jobtable.Succeeded}
 	r.completeOutcome(o)
 	end := func() error { return r.endIn(ctx, tx, o) }
-	if hasResult(o) {
+	if hasResult(o) || o.Progress != nil {
 		err = r.queue.table.WithSavepoint(ctx, tx, end)
 	} else {
 		err = end()
+	}
+	if o.Progress != nil && r.queue.table.IsSerializationFailure(err) {
+		return nil // the progress was saved after the transaction's snapshot, so the success is saved after the commit
 	}
 	if hasResult(o) && jobtable.IsRefusal(err) {
 		r.dropResult(ctx, o, err)

@@ -40,9 +40,11 @@ func (q *queue) startJob(ctx context.Context, d *rheo.Delivery) (row *jobtable.R
 	s := &starter{queue: q, delivery: d, event: (*match.Event)(&d.Event), owner: q.known.Load(), version: rand.Int64()}
 	if state, ok := ctx.Value(callKey{}).(*call); ok {
 		s.owner, err = state.consumer.findStream(ctx)
-		if err != nil {
-			return nil, err
-		}
+	} else if s.owner == nil { // a class that only another process has asked for
+		s.owner, err = q.refreshStream(ctx)
+	}
+	if err != nil {
+		return nil, err
 	}
 	id := jobtable.JobID(s.owner.Name, d.ID)
 	q.running.awaitSave(ctx, id)

@@ -1,14 +1,13 @@
 package jobs
 
 import (
-	"maps"
-
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/jobtable"
 )
 
 // Unique returns a copy of the event that asks to be unique: no such job is added while its twin is queued, running or
-// waiting for a retry. A twin is a unique job in the same queue with the same type and key, even if the key is empty.
+// waiting for a retry. A twin is a unique job in the same queue with the same type and key, even if the key is empty
+// or the priority differs.
 // To make a job unique by its arguments, build the key from them.
 //
 // A job that is being cancelled is no twin. The new job is added, and waits until the other's handler has returned.
@@ -19,11 +18,7 @@ import (
 //
 // The request is stored in the metadata entry "rheo_unique", so call Unique after you have set Metadata.
 func Unique(event rheo.Event) rheo.Event {
-	metadata := make(map[string]string, len(event.Metadata)+1)
-	maps.Copy(metadata, event.Metadata)
-	metadata[jobtable.UniqueEntry] = "true"
-	event.Metadata = metadata
-	return event
+	return withEntry(event, jobtable.UniqueEntry, "true")
 }
 
 func describeTwin(id string) string { return "the job " + id + " has the same key" }

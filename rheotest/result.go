@@ -28,6 +28,8 @@ type Result struct {
 	// outcome is then "release".
 	Continues bool
 	Progress  string
+	// JobResult and JobProgress are what the handler last passed to jobs.SetResult and jobs.SetProgress.
+	JobResult, JobProgress string
 	// ThrottlesKey is true after [rheo.Throttle], and ThrottlesGroup after [rheo.ThrottleGroup]. The outcome is then
 	// "release".
 	ThrottlesKey, ThrottlesGroup bool

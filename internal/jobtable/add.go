@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/dberr"
@@ -48,10 +49,27 @@ func checkStream(ctx context.Context, conn Conn, r *Row) error {
 	return err
 }
 
-// Remove undoes an Insert.
-func (t *Table) Remove(ctx context.Context, tx Tx, id string) error {
-	_, err := t.exec(ctx, tx, "remove", id)
-	return err
+// InsertAll is like Insert for rows whose IDs and unique keys all differ, and returns an ID for each. After an error,
+// some of the rows may have been added.
+func (t *Table) InsertAll(ctx context.Context, tx Tx, rows []*Row) (ids []string, err error) {
+	ids = make([]string, len(rows))
+	for i, r := range rows {
+		ids[i], err = t.Insert(ctx, tx, r)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return ids, nil
+}
+
+// Remove undoes the insert of those of the rows that exist.
+func (t *Table) Remove(ctx context.Context, tx Tx, ids []string) error {
+	for some := range slices.Chunk(ids, ListSize) {
+		if _, err := t.exec(ctx, tx, "remove", appendList(nil, some)...); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (t *Table) insertOrFindTwin(ctx context.Context, tx Tx, r *Row) (id string, err error) {
@@ -96,6 +114,13 @@ func (t *Table) takeKey(ctx context.Context, tx Tx, r *Row) (twin string, err er
 func isKeyTaken(err error) bool {
 	const uniqueViolation = "23505"
 	return dberr.FindSQLState(err) == uniqueViolation
+}
+
+// IsSerializationFailure reports whether PostgreSQL has refused a statement because a row has changed since the
+// transaction's snapshot.
+func (t *Table) IsSerializationFailure(err error) bool {
+	const serializationFailure = "40001"
+	return t.dialect == Postgres && dberr.FindSQLState(err) == serializationFailure
 }
 
 // insertOnPostgres needs one statement at READ COMMITTED. At higher levels, PostgreSQL answers with a serialization
@@ -158,17 +183,7 @@ func AddAll(ctx context.Context, rows []*Row) (missed []*Row, err error) {
 	for i, r := range rows {
 		writes[i] = newWrite(nil, r)
 	}
-	for some := range splitWrites(writes) {
-		if err := WriteAll(ctx, some[0].row.Table.pool, some); err != nil {
-			return nil, err
-		}
-		for _, w := range some {
-			if !w.isApplied {
-				missed = append(missed, w.row)
-			}
-		}
-	}
-	return missed, nil
+	return writeInParts(ctx, writes)
 }
 
 // IsRefusal reports whether the database has refused a statement, and will do so again.

@@ -57,6 +57,7 @@ func (r *Row) beginAttempt(number int, process string) {
 		attempts[last].IsPaused = false
 		attempts[last].Process = process
 	} else {
+		r.Progress = new(string)
 		attempts = append(attempts, Attempt{Number: number, StartedAt: time.Now().UnixMicro(), Process: process})
 	}
 	r.setAttempts(attempts)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"time"
 )
 
 // These functions change many rows that the caller has read. The rows may belong to several tables, and those that are
@@ -102,4 +103,36 @@ func ConcludeAll(ctx context.Context, rows []*Row, fates []Fate) (int, error) {
 	}
 	edited, _, err := TryEdits(ctx, rows, func(r *Row) bool { return r.Conclude(byID[r.ID]) })
 	return len(edited), err
+}
+
+// FitProgress returns what a row keeps of a progress report.
+func FitProgress(text string) string {
+	const maxBytes = 1 << 10
+	return cleanText(text[:min(len(text), maxBytes)])
+}
+
+// SaveProgress writes the Progress of running jobs, and returns the rows that it has missed because they have changed or
+// are locked. The rows keep their revisions, so that their runs can still save without reading them.
+func SaveProgress(ctx context.Context, rows []*Row) (missed []*Row, err error) {
+	writes := make([]*Write, len(rows))
+	for i, r := range rows {
+		r.UpdatedAt = time.Now().UnixMicro()
+		writes[i] = &Write{old: r, row: r}
+	}
+	return writeInParts(ctx, writes)
+}
+
+// writeInParts returns the new values of the writes that didn't apply.
+func writeInParts(ctx context.Context, writes []*Write) (missed []*Row, err error) {
+	for some := range splitWrites(writes) {
+		if err := WriteAll(ctx, some[0].row.Table.pool, some); err != nil {
+			return nil, err
+		}
+		for _, w := range some {
+			if !w.isApplied {
+				missed = append(missed, w.row)
+			}
+		}
+	}
+	return missed, nil
 }

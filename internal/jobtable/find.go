@@ -1,6 +1,7 @@
 package jobtable
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -11,13 +12,27 @@ import (
 
 // This file reads rows by their IDs and by their events, and lists those that a table's consumer looks after.
 
-func (t *Table) readRows(ctx context.Context, conn Conn, detail Detail, name string, args ...any) (found []*Row, err error) {
+func (t *Table) readRows(ctx context.Context, conn Conn, detail Detail, name string, args ...any) ([]*Row, error) {
+	return t.queryRows(ctx, conn, detail, t.newStatement(name, args...))
+}
+
+func (t *Table) queryRows(ctx context.Context, conn Conn, detail Detail, query Statement) (found []*Row, err error) {
 	scan := func(rows Rows, r **Row) error {
 		*r = &Row{Table: t}
 		return (*r).scan(rows, detail)
 	}
-	err = t.run(ctx, conn, Reading, readInto(t.newStatement(name, args...), &found, scan))
+	err = t.run(ctx, conn, Reading, readInto(query, &found, scan))
 	return found, err
+}
+
+// readByStatus sends the queries as one statement.
+func (t *Table) readByStatus(ctx context.Context, queries []Statement) (map[string][]*Row, error) {
+	rows, err := t.queryRows(ctx, t.pool, State, t.unite(queries))
+	byStatus := make(map[string][]*Row)
+	for _, r := range rows {
+		byStatus[r.Status] = append(byStatus[r.Status], r)
+	}
+	return byStatus, err
 }
 
 // Find returns the rows that have the IDs, whichever stream they belong to.
@@ -123,10 +138,10 @@ type Stopping struct {
 	Key string // the unique key that it had, or ""
 }
 
-// ListStopping returns a stream's jobs that are being cancelled.
-func (t *Table) ListStopping(ctx context.Context, streamID string) (jobs []Stopping, err error) {
+// ListStopping returns the jobs of all streams that are being cancelled.
+func (t *Table) ListStopping(ctx context.Context) (jobs []Stopping, err error) {
 	scan := func(rows Rows, s *Stopping) error { return rows.Scan(&s.ID, &s.Key) }
-	err = t.run(ctx, t.pool, Reading, readInto(t.newStatement("list_stopping", streamID), &jobs, scan))
+	err = t.run(ctx, t.pool, Reading, readInto(t.newStatement("list_stopping"), &jobs, scan))
 	return jobs, err
 }
 
@@ -136,20 +151,47 @@ func (t *Table) HasStoppingTwin(ctx context.Context, r *Row) (bool, error) {
 	if !r.IsUnique {
 		return false, nil
 	}
-	jobs, err := t.ListStopping(ctx, r.StreamID)
+	jobs, err := t.ListStopping(ctx)
 	key := r.wantedKey()
 	return slices.ContainsFunc(jobs, func(s Stopping) bool { return s.Key == key }), err
 }
 
-// ListDue returns up to limit of a stream's jobs that were due before a time, oldest first, starting behind the row
-// after, which may be nil. Of the cancelled jobs, it lists only those whose events have yet to be skipped.
-func (t *Table) ListDue(ctx context.Context, streamID, status string, after *Row, before time.Time, limit int) ([]*Row, error) {
-	name := "list_due"
-	if status == Cancelled {
-		name = "list_due_cancelled"
-	}
-	if after == nil {
-		after = &Row{RunAt: math.MinInt64}
-	}
-	return t.readRows(ctx, t.pool, State, name, streamID, status, after.RunAt, after.ID, before.UnixMicro(), limit)
+// Sweep is a cursor that goes round the jobs of one status, oldest first. Of the cancelled jobs, it visits only those
+// whose events have yet to be skipped.
+type Sweep struct {
+	Status string
+	// DueBefore leaves out the jobs that are due at this time or later, unless it is zero.
+	DueBefore time.Time
+	after     *Cursor // nil at the beginning
 }
+
+// IsAtStart reports whether the sweep's last page was the end of a round.
+func (s *Sweep) IsAtStart() bool { return s.after == nil }
+
+// AdvanceSweeps returns the next page of a stream's jobs for each sweep, by status.
+func (t *Table) AdvanceSweeps(ctx context.Context, streamID string, pageSize int, sweeps ...*Sweep) (map[string][]*Row, error) {
+	queries := make([]Statement, len(sweeps))
+	for i, s := range sweeps {
+		name := "list_due"
+		if s.Status == Cancelled {
+			name = "list_due_cancelled"
+		}
+		after := cmp.Or(s.after, &Cursor{RunAt: math.MinInt64})
+		before := cmp.Or(s.DueBefore, time.UnixMicro(math.MaxInt64))
+		queries[i] = t.newStatement(name, streamID, s.Status, after.RunAt, after.ID, before.UnixMicro(), pageSize)
+	}
+	pages, err := t.readByStatus(ctx, queries)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range sweeps {
+		s.after = nil
+		if page := pages[s.Status]; len(page) == pageSize {
+			last := slices.MaxFunc(page, func(a, b *Row) int { return compareCursors(a.cursor(), b.cursor()) }).cursor()
+			s.after = &last
+		}
+	}
+	return pages, nil
+}
+
+func (r *Row) cursor() Cursor { return Cursor{RunAt: r.RunAt, ID: r.ID} }

@@ -13,7 +13,11 @@ package jobtable
 //
 // The tests need drivers, and are in internal/tests/jobstest.
 
-import "context"
+import (
+	"cmp"
+	"context"
+	"slices"
+)
 
 // Keeper is the optional interface of a store that can run a job table's statements.
 type Keeper interface {
@@ -112,10 +116,38 @@ type Stream struct {
 	CreatedAt  int64 // in microseconds since 1970
 	Partitions int
 	Queues     []Queue
+	// QueueID is set for the stream of a priority class, and is the ID of the queue's own stream. Only
+	// [Conn.FindStream] knows it.
+	QueueID string
 }
+
+// HasQueue reports whether the stream records that a group's jobs are in a table.
+func (s *Stream) HasQueue(table, group string) bool {
+	return slices.ContainsFunc(s.Queues, func(q Queue) bool { return q.Name == table && q.Group == group })
+}
+
+// ClassOf returns the name of the queue's own stream if this one holds a priority class, and otherwise "".
+func (s *Stream) ClassOf() (queue string) {
+	for _, q := range s.Queues {
+		queue = cmp.Or(queue, q.ClassOf)
+	}
+	return queue
+}
+
+// The priorities that have a stream beside the queue's own, whose name ends with them. They are stored, so they can't change.
+const (
+	High = "high"
+	Low  = "low"
+
+	classSeparator = ":"
+)
+
+// NameClass returns the name of the stream for one of a queue's priorities.
+func NameClass(queue, priority string) string { return queue + classSeparator + priority }
 
 // Queue is a group whose jobs are in a table. It converts to rheo.JobTable.
 type Queue struct {
-	Name  string `json:"name"` // the table's
-	Group string `json:"group"`
+	Name    string `json:"name"` // the table's
+	Group   string `json:"group"`
+	ClassOf string `json:"class_of,omitempty"`
 }

@@ -1,6 +1,7 @@
 package jobtable
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"slices"
@@ -23,35 +24,93 @@ func (t *Table) execList(ctx context.Context, name string, list []string, args .
 	return total, nil
 }
 
-// RemoveOld deletes a stream's jobs that had finished by the given time, unless their events have yet to be skipped.
-// Call RemoveFreeKeys first, so that no key names a missing job.
-func (t *Table) RemoveOld(ctx context.Context, streamID string, before time.Time) (removed int64, err error) {
-	for _, status := range FinishedStatuses {
-		for hasMore := true; hasMore; {
-			ids, err := readValues[string](ctx, t, t.pool, "list_old", streamID, status, before.UnixMicro(), ListSize)
-			if err != nil {
-				return removed, err
-			}
-			changed, err := t.execList(ctx, "remove_old", ids, before.UnixMicro())
-			removed += changed
-			if err != nil {
-				return removed, err
-			}
-			hasMore = len(ids) == ListSize
-		}
-	}
-	return removed, nil
+// Removal is a cursor that goes round the finished jobs of one status, in the order in which they finished.
+type Removal struct {
+	status string
+	from   int64 // an UpdatedAt
 }
 
-// Erase clears the data of rows that the caller has read, and returns how many of them had any. The rows stay, because a
-// handler that is about to start would write the data back into a new one.
-func (t *Table) Erase(ctx context.Context, rows []*Row) (erased int, err error) {
-	var keys []string
+// NewRemovals returns a cursor for each status.
+func NewRemovals() (removals []*Removal) {
+	for _, status := range FinishedStatuses {
+		removals = append(removals, &Removal{status: status, from: math.MinInt64})
+	}
+	return removals
+}
+
+// Choose returns those of the rows that may be removed.
+type Choose func(ctx context.Context, rows []*Row) ([]*Row, error)
+
+// RemovePage deletes the next of a stream's jobs that had finished by the given time, unless their events have yet to be
+// skipped or choose leaves them out. It returns the cursors that haven't reached the end of their round.
+func (t *Table) RemovePage(
+	ctx context.Context, streamID string, before time.Time, removals []*Removal, choose Choose,
+) (removed int64, unfinished []*Removal, err error) {
+	queries := make([]Statement, len(removals))
+	for i, r := range removals {
+		queries[i] = t.newStatement("list_old", streamID, r.status, r.from, before.UnixMicro(), ListSize)
+	}
+	pages, err := t.readByStatus(ctx, queries)
+	if err != nil {
+		return 0, nil, err
+	}
+	for _, r := range removals {
+		page := pages[r.status]
+		r.from = math.MinInt64
+		if len(page) == 0 {
+			continue
+		}
+		changed, err := t.removeChosen(ctx, slices.Clone(page), before, choose)
+		removed += changed
+		if err != nil {
+			return removed, nil, err
+		}
+		if len(page) < ListSize {
+			continue
+		}
+		unfinished = append(unfinished, r)
+		r.from = slices.MaxFunc(page, func(a, b *Row) int { return cmp.Compare(a.UpdatedAt, b.UpdatedAt) }).UpdatedAt
+		if changed == 0 { // or a page of rows with the same time would come back forever
+			r.from++
+		}
+	}
+	return removed, unfinished, nil
+}
+
+func (t *Table) removeChosen(ctx context.Context, rows []*Row, before time.Time, choose Choose) (removed int64, err error) {
+	rows, err = choose(ctx, rows)
+	if err != nil {
+		return 0, err
+	}
+	if err := t.removeKeys(ctx, listKeys(rows)); err != nil { // first, so that no key names a missing job
+		return 0, err
+	}
+	return t.execList(ctx, "remove_old", listIDs(rows), before.UnixMicro())
+}
+
+// RemoveOld calls RemovePage for one whole round.
+func (t *Table) RemoveOld(ctx context.Context, streamID string, before time.Time, choose Choose) (total int64, err error) {
+	for removals := NewRemovals(); len(removals) > 0 && err == nil; {
+		var removed int64
+		removed, removals, err = t.RemovePage(ctx, streamID, before, removals, choose)
+		total += removed
+	}
+	return total, err
+}
+
+func listKeys(rows []*Row) (keys []string) {
 	for _, r := range rows {
 		if r.IsUnique && !r.IsErased {
 			keys = append(keys, r.wantedKey())
 		}
 	}
+	return keys
+}
+
+// Erase clears the data of rows that the caller has read, and returns how many of them had any. The rows stay, because a
+// handler that is about to start would write the data back into a new one.
+func (t *Table) Erase(ctx context.Context, rows []*Row) (erased int, err error) {
+	keys := listKeys(rows)
 	erased, err = EditAll(ctx, rows, (*Row).Erase)
 	if err != nil {
 		return erased, err
@@ -61,7 +120,8 @@ func (t *Table) Erase(ctx context.Context, rows []*Row) (erased int, err error) 
 
 // Clear removes the data of all of a stream's jobs. The rows that keep an event from running are only erased.
 func (t *Table) Clear(ctx context.Context, stream *Stream) error {
-	if _, err := t.RemoveOld(ctx, stream.ID, time.UnixMicro(math.MaxInt64)); err != nil {
+	all := func(_ context.Context, rows []*Row) ([]*Row, error) { return rows, nil }
+	if _, err := t.RemoveOld(ctx, stream.ID, time.UnixMicro(math.MaxInt64), all); err != nil {
 		return err
 	}
 	search := Search{Sources: []Source{{t, stream}}}

@@ -21,6 +21,7 @@ import (
 
 // The statuses, which package jobs documents.
 const (
+	Waiting   = "waiting"
 	Queued    = "queued"
 	Running   = "running"
 	Retrying  = "retrying"
@@ -31,9 +32,9 @@ const (
 
 // The statuses of unfinished jobs, of finished ones, and of all.
 var (
-	UnfinishedStatuses = []string{Queued, Running, Retrying}
+	UnfinishedStatuses = []string{Waiting, Queued, Running, Retrying}
 	FinishedStatuses   = []string{Succeeded, Failed, Cancelled}
-	Statuses           = []string{Queued, Running, Retrying, Succeeded, Failed, Cancelled}
+	Statuses           = []string{Waiting, Queued, Running, Retrying, Succeeded, Failed, Cancelled}
 )
 
 // UniqueEntry is the metadata entry of a unique job's event. It is stored, so it can't change.
@@ -45,6 +46,9 @@ type Row struct {
 	ID                      string
 	StreamID, Stream, Group string
 	Type, Key               string
+	queueID                 string // see Stream.QueueID
+	// BatchID is the ID of the job that waits for this one. That job has its own ID here until it is published.
+	BatchID string
 
 	// These say where the job's event is. The position is unset until the first delivery.
 	eventID   string
@@ -69,9 +73,10 @@ type Row struct {
 	// revision changes with every write. It is 0 for a job that is as Insert has left it.
 	revision int64
 
-	// These depend on the Detail with which the row was read. A swap leaves the result alone if Result is nil.
-	Args, Metadata string
-	Result         *string
+	// These depend on the Detail with which the row was read. A swap leaves the result and the progress alone if
+	// they are nil.
+	Args, Metadata   string
+	Result, Progress *string
 
 	streamKey int64 // only for a new row
 }
@@ -92,7 +97,7 @@ func (r *Row) scan(rows Rows, detail Detail) error {
 	targets := []any{
 		&r.ID, &r.StreamID, &r.Stream, &r.Group, &r.Type, &r.Key, &r.eventID, &r.Status, &r.Attempt, &r.Error, &r.attempts, &r.IsUnique,
 		&r.IsCancelRequested, &r.IsErased, &r.UniqueKey, &r.stoppingKey, &r.Version, &r.revision, &r.Partition, &r.Sequence,
-		&r.eventTime, &r.RunAt, &r.UpdatedAt,
+		&r.eventTime, &r.RunAt, &r.UpdatedAt, &r.queueID, &r.BatchID,
 	}
 	if detail >= WithArgs {
 		targets = append(targets, &r.Args, &r.Metadata)
@@ -100,7 +105,8 @@ func (r *Row) scan(rows Rows, detail Detail) error {
 	if detail < Whole {
 		return rows.Scan(targets...)
 	}
-	if err := rows.Scan(append(targets, &result, &isEncoded)...); err != nil {
+	r.Progress = new(string)
+	if err := rows.Scan(append(targets, &result, &isEncoded, r.Progress)...); err != nil {
 		return err
 	}
 	r.Result = &result
@@ -117,16 +123,22 @@ func (t *Table) NewRow(stream *Stream, group, id string, e *match.Event, runAt t
 	r := &Row{
 		Table: t, ID: id, StreamID: stream.ID, Stream: stream.Name, Group: group, Type: e.Type, Key: e.Key, eventTime: e.Timestamp.UnixMicro(),
 		Status: Queued, IsUnique: e.Metadata[UniqueEntry] != "", RunAt: runAt.UnixMicro(), Args: string(e.Payload), streamKey: stream.Key,
+		queueID: stream.QueueID,
 	}
 	if e.ID != id || !IsInserted(stream.Name, id) {
 		r.eventID = e.ID
 	}
-	if len(e.Metadata) > 0 {
-		metadata, _ := json.Marshal(e.Metadata) // strings can always be encoded
-		r.Metadata = string(metadata)
-	}
+	r.Metadata = encodeMetadata(e.Metadata)
 	r.UniqueKey = r.wantedKey()
 	return r
+}
+
+func encodeMetadata(metadata map[string]string) string {
+	if len(metadata) == 0 {
+		return ""
+	}
+	encoded, _ := json.Marshal(metadata) // strings can always be encoded
+	return string(encoded)
 }
 
 // listNewValues returns the arguments of the statement add.
@@ -134,7 +146,7 @@ func (r *Row) listNewValues() []any {
 	return []any{
 		r.ID, r.StreamID, r.Stream, r.Group, r.Type, Private(r.Key), r.eventID, Private(r.Args), Private(r.Metadata), r.Status, r.Attempt,
 		Private(r.Error), r.attemptsValue(), r.IsUnique, nullIfEmpty(r.UniqueKey), r.IsCancelRequested, r.Version, r.revision, r.Partition,
-		r.Sequence, r.eventTime, r.RunAt, r.UpdatedAt, r.streamKey,
+		r.Sequence, r.eventTime, r.RunAt, r.UpdatedAt, r.queueID, r.BatchID, r.streamKey,
 	}
 }
 
@@ -150,13 +162,21 @@ func (r *Row) IsFinished() bool {
 	return r.Status == Succeeded || r.Status == Failed || r.Status == Cancelled
 }
 
-// wantedKey returns the UniqueKey that the job has while it is unfinished. It is stored, so it can't change.
+// IsUnpublished reports whether the job is the last of a batch, and has never had an event.
+func (r *Row) IsUnpublished() bool { return r.BatchID == r.ID }
+
+// wantedKey returns the UniqueKey that the job has while it is unfinished, which is the same in all of a queue's classes.
+// It is stored, so it can't change.
 func (r *Row) wantedKey() string {
 	if !r.IsUnique {
 		return ""
 	}
-	sum := sha256.Sum256([]byte(strings.Join([]string{r.Stream, r.Group, r.Type, r.Key}, "\x00")))
-	return hex.EncodeToString(sum[:16]) + r.StreamID
+	queue := r.Stream
+	if r.queueID != "" {
+		queue = queue[:strings.LastIndex(queue, classSeparator)]
+	}
+	sum := sha256.Sum256([]byte(strings.Join([]string{queue, r.Group, r.Type, r.Key}, "\x00")))
+	return hex.EncodeToString(sum[:16]) + cmp.Or(r.queueID, r.StreamID)
 }
 
 // Event returns what the row knows of its event. It has the payload and the metadata if the row was read with them.

@@ -49,7 +49,7 @@ type Outcome struct {
 	Duration time.Duration
 	// Failure becomes the job's error, and Interruption only the attempt's. Both may be empty.
 	Failure, Interruption string
-	Result                *string
+	Result, Progress      *string
 }
 
 // End saves a run's outcome. If somebody has asked to cancel the job, only a success counts.
@@ -78,6 +78,7 @@ func (r *Row) End(o *Outcome) bool {
 	}
 	if !r.IsErased {
 		r.Result = o.Result
+		r.Progress = o.Progress
 	}
 	r.Status = status
 	if r.IsFinished() {
@@ -94,11 +95,15 @@ func (r *Row) finish(status string) {
 	r.stoppingKey = ""
 }
 
-// Cancel ends a waiting job, and asks a running one to stop. Either gives up its key at once, so that the job can be
+// Cancel ends a job that isn't running, and asks a running one to stop. Either gives up its key at once, so that the job can be
 // requested again.
 func (r *Row) Cancel() bool {
 	if r.IsFinished() {
 		return false
+	}
+	if r.Status == Waiting { // there is no event to skip
+		r.finish(Cancelled)
+		return true
 	}
 	if r.Status != Running {
 		r.Status = Cancelled
@@ -140,12 +145,15 @@ func (r *Row) Erase() bool {
 	return true
 }
 
-// Requeue makes a finished job wait for another delivery of its event.
+// Requeue makes a finished job wait for another delivery of its event, or for its batch if it has never had an event.
 func (r *Row) Requeue() bool {
 	if !r.IsFinished() || r.IsErased {
 		return false
 	}
 	r.WaitWithKey()
+	if r.IsUnpublished() {
+		r.Status = Waiting
+	}
 	r.Attempt = 0
 	r.editLastAttempt(func(a *Attempt) { a.IsPaused = false })
 	return true
@@ -169,6 +177,7 @@ func (r *Row) Repeat(partition int, sequence int64) bool {
 	r.Partition = partition
 	r.Sequence = sequence
 	r.Result = new(string)
+	r.Progress = new(string)
 	return true
 }
 
@@ -225,18 +234,19 @@ func (r *Row) Conclude(f *Fate) bool {
 	case r.IsCancelRequested:
 		r.Skip("")
 	case f.Kind == Handled:
-		r.fail("the job was to run again, but its event was not redelivered; retry it")
+		r.Fail("the job was to run again, but its event was not redelivered; retry it")
 	case f.Kind == Gone:
-		r.fail("the job's event was removed before the job had finished")
+		r.Fail("the job's event was removed before the job had finished")
 	case f.Kind == Skipped:
-		r.fail("the job's event ended before the job had finished: " + f.Reason)
+		r.Fail("the job's event ended before the job had finished: " + f.Reason)
 	default:
-		r.fail(f.Reason)
+		r.Fail(f.Reason)
 	}
 	return true
 }
 
-func (r *Row) fail(reason string) {
+// Fail ends a job that has no run to do so.
+func (r *Row) Fail(reason string) {
 	r.abandonRun()
 	r.finish(Failed)
 	r.Error = r.fitError(reason)

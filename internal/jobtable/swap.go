@@ -47,7 +47,7 @@ func (w *Write) Bytes() int {
 // listValues returns the arguments of the statement swap.
 func (w *Write) listValues() []any {
 	r := w.row
-	var result, runAt any
+	var result, progress, runAt any
 	isEncoded := false
 	if r.Result != nil {
 		isEncoded = *r.Result != cleanText(*r.Result)
@@ -56,13 +56,16 @@ func (w *Write) listValues() []any {
 	if isEncoded {
 		result = Private(base64.StdEncoding.EncodeToString([]byte(*r.Result)))
 	}
+	if r.Progress != nil {
+		progress = Private(*r.Progress)
+	}
 	if r.RunAt != w.old.RunAt {
 		runAt = r.RunAt
 	}
 	return []any{
 		r.ID, r.StreamID, r.Group, w.old.revision, w.old.Status, r.revision, r.Version, r.Status, r.Attempt, Private(r.Error), r.attemptsValue(),
 		result, isEncoded, nullIfEmpty(r.UniqueKey), r.stoppingKey, r.IsCancelRequested, r.IsErased, r.Partition, r.Sequence, r.eventTime,
-		runAt, r.UpdatedAt,
+		runAt, r.UpdatedAt, progress,
 	}
 }
 

@@ -4,21 +4,29 @@ import (
 	"context"
 	"iter"
 	"log/slog"
+	"time"
 
+	"github.com/rheo-go/rheo/internal/consumer"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/store"
 )
 
 // JobFuncs is like [Funcs], for what only package jobs needs.
-type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx any] struct {
+type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, StreamInfo, DrainResult, Health any] struct {
 	// Describe returns the client's logger and process name.
 	Describe func(c *Client) (logger *slog.Logger, process string)
+	// DescribeStream leaves out what only a new row needs.
+	DescribeStream func(info *StreamInfo) *jobtable.Stream
+	// ReadStreams describes those of the streams that exist, without what retention would remove.
+	ReadStreams func(c *Client, ctx context.Context, names ...string) ([]StreamInfo, error)
 	// FindPool returns the store's connections for job tables.
 	FindPool func(c *Client, ctx context.Context) (jobtable.Pool, error)
 	// BindTx is like FindPool, for the user's transaction.
 	BindTx func(c *Client, ctx context.Context, tx Tx) (jobtable.Tx, error)
 	// PrepareEvent validates an event and fills in its defaults, as an append would.
 	PrepareEvent func(s *Stream, e *Event) error
+	// CheckDueTime validates the time of a scheduled event.
+	CheckDueTime func(at, now time.Time) error
 	// ParseFilter validates a filter, as strictly as an erasure does if isForChange is true.
 	ParseFilter func(f Filter, isForChange bool) ([]store.Predicate, error)
 	// Erase is rheo.Stream.Erase, but returns the number of erased jobs.
@@ -28,6 +36,8 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx any] 
 	FindEvents func(s *Stream, ctx context.Context, partitions int, rows []*jobtable.Row) (map[*jobtable.Row]*Event, error)
 	// FindFates returns what has become of each job's event.
 	FindFates func(g *Group, ctx context.Context, rows []*jobtable.Row) ([]jobtable.Fate, error)
+	// DropDeliverable leaves out the finished jobs whose events are in the log, unfinished or dead letters.
+	DropDeliverable func(g *Group, ctx context.Context, rows []*jobtable.Row) ([]*jobtable.Row, error)
 	// FailDead marks those of the jobs as failed whose events are dead letters.
 	FailDead func(g *Group, ctx context.Context, rows []*jobtable.Row) error
 	// SummarizeLetters returns two numbers, of which one changes when the group gets a dead letter.
@@ -45,11 +55,22 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx any] 
 	IsAckedTx func(d *Delivery) bool
 	// IsRefusal reports whether a handler's error says that the program doesn't understand the event.
 	IsRefusal func(err error) bool
-	// SetCompanion makes a consumer that of a job table.
-	SetCompanion func(c *Consumer, companion Companion[Delivery])
+	// FreeWorker lets the pool start its next job, although the delivery's handler has yet to return.
+	FreeWorker func(d *Delivery)
+	// SetCompanion makes a consumer that of one class of a job table.
+	SetCompanion func(c *Consumer, companion Companion[Delivery], class *consumer.Class)
+	// NewQueueConsumer returns a consumer that passes all calls to the queue.
+	NewQueueConsumer func(queue Queue[DrainResult, Health]) *Consumer
 }
 
-// Companion is what a job table adds to its consumer, which stays an ordinary one for RunAll, Drain and supervisors.
+// Queue has the methods of a consumer, for all classes of a job table.
+type Queue[DrainResult, Health any] interface {
+	Run(ctx context.Context) error
+	Drain(ctx context.Context) (DrainResult, error)
+	Health() Health
+}
+
+// Companion is what a job table adds to the consumer of each class.
 type Companion[Delivery any] interface {
 	// Start begins the work that goes on for as long as the consumer runs.
 	Start(ctx context.Context) (stop func())

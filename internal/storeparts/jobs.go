@@ -88,7 +88,14 @@ func (c *jobConn) FindStream(ctx context.Context, name string) (*jobtable.Stream
 	for _, table := range info.JobTables {
 		stream.Queues = append(stream.Queues, jobtable.Queue(table))
 	}
-	return stream, nil
+	if stream.ClassOf() == "" {
+		return stream, nil
+	}
+	own, isFound, err := jobtable.ReadStream(ctx, c, stream.ClassOf())
+	if isFound {
+		stream.QueueID = Identity(time.UnixMicro(own.CreatedAt), own.ID)
+	}
+	return stream, err
 }
 
 func (c *jobConn) RecordQueue(ctx context.Context, stream string, queue jobtable.Queue) error {

@@ -84,7 +84,7 @@ func (s Stream) Ensure(ctx context.Context, wanted rheo.StreamConfig) (Stream, e
 
 // AddJobTable returns the settings with one more job table, unless they have it. Only Rheo's SQL stores need it.
 func (s Stream) AddJobTable(table rheo.JobTable) (Stream, error) {
-	if slices.Contains(s.jobTables, table) {
+	if slices.ContainsFunc(s.jobTables, func(t rheo.JobTable) bool { return t.Name == table.Name && t.Group == table.Group }) {
 		return s, nil
 	}
 	s.jobTables = append(slices.Clip(s.jobTables), table)

@@ -34,8 +34,11 @@ CREATE TABLE IF NOT EXISTS {table} (
     is_result_encoded boolean         NOT NULL DEFAULT FALSE, -- in Base64, because it isn't text
     attempts          mediumblob,                             -- JSON
     progress          blob,
+    queue_id          varbinary(32)   NOT NULL DEFAULT '',    -- in a priority class, the ID of the queue's own stream
+    batch_id          varbinary(300)  NOT NULL DEFAULT '',    -- the ID of the batch's last job
     KEY in_status (stream_id, status, run_at),
     KEY of_key (stream_id, job_key, status, run_at),
-    KEY cancelled (stream_id, cancel_requested, status, run_at),
+    KEY of_batch (batch_id, status),
+    KEY cancelled (cancel_requested, status, stream_id, run_at),
     KEY finished (stream_id, cancel_requested, status, updated_at)
 ) ENGINE = InnoDB ROW_FORMAT = DYNAMIC;

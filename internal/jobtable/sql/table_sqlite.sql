@@ -26,5 +26,7 @@ CREATE TABLE IF NOT EXISTS {table} (
     stopping_key      text    NOT NULL DEFAULT '',    -- unique_key while the job is being cancelled
     is_result_encoded boolean NOT NULL DEFAULT FALSE, -- in Base64, because it isn't text
     attempts          text,                           -- JSON
-    progress          text
+    progress          text,
+    queue_id          text    NOT NULL DEFAULT '',    -- in a priority class, the ID of the queue's own stream
+    batch_id          text    NOT NULL DEFAULT ''     -- the ID of the batch's last job
 );

@@ -6,6 +6,8 @@ ALTER TABLE {table} ADD COLUMN stopping_key text NOT NULL DEFAULT '';
 ALTER TABLE {table} ADD COLUMN is_result_encoded boolean NOT NULL DEFAULT FALSE;
 ALTER TABLE {table} ADD COLUMN attempts text;
 ALTER TABLE {table} ADD COLUMN progress text;
+ALTER TABLE {table} ADD COLUMN queue_id text NOT NULL DEFAULT '';
+ALTER TABLE {table} ADD COLUMN batch_id text NOT NULL DEFAULT '';
 DROP INDEX IF EXISTS "{name}_by_status";
 DROP INDEX IF EXISTS "{name}_by_key";
 DROP INDEX IF EXISTS "{name}_by_cancel";

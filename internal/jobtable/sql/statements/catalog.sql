@@ -4,7 +4,7 @@
 SELECT {:state}, progress FROM {table} WHERE 1 = 0
 
 -- name: probe_mysql
-SELECT j.stream_id, j.progress, k.job_id FROM {table} j, {keys} k WHERE 1 = 0
+SELECT j.stream_id, j.batch_id, k.job_id FROM {table} j, {keys} k WHERE 1 = 0
 
 -- name: probe_old
 SELECT job_key, consumer_group, cancel_requested, event_sequence FROM {table} WHERE 1 = 0

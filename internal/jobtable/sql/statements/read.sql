@@ -14,7 +14,7 @@
 -- The columns that Row.scan reads for each Detail.
 id, stream_id, stream, consumer_group, type, job_key, event_id, status, attempt, error, COALESCE(attempts, ''), is_unique,
 cancel_requested, args = '', COALESCE(unique_key, ''), stopping_key, version, revision, event_partition, event_sequence,
-event_time, run_at, updated_at
+event_time, run_at, updated_at, queue_id, batch_id
 
 -- name: find
 SELECT {:state} FROM {table} {use PRIMARY} WHERE id IN ({list})
@@ -23,7 +23,7 @@ SELECT {:state} FROM {table} {use PRIMARY} WHERE id IN ({list})
 SELECT {:state}, args, metadata FROM {table} {use PRIMARY} WHERE id IN ({list})
 
 -- name: find_whole
-SELECT {:state}, args, metadata, result, is_result_encoded FROM {table} {use PRIMARY} WHERE id IN ({list})
+SELECT {:state}, args, metadata, result, is_result_encoded, COALESCE(progress, '') FROM {table} {use PRIMARY} WHERE id IN ({list})
 
 -- name: lock
 SELECT {:state} FROM {table} WHERE id = $1 {for update}
@@ -55,7 +55,7 @@ SELECT count(*) FROM ({:list}) listed
 SELECT count(*) FROM ({:list_of_key}) listed
 
 -- name: list_stopping
-SELECT id, stopping_key FROM {table} {use cancelled} WHERE stream_id = $1 AND cancel_requested = TRUE AND status = 'running'
+SELECT id, stopping_key FROM {table} {use cancelled} WHERE cancel_requested = TRUE AND status = 'running'
 
 -- name: after_cursor
 -- The first $6 jobs after the cursor ($3, $4) that were due before $5.

@@ -4,22 +4,23 @@
 -- name: columns
 -- The columns of Row.listNewValues.
 id, stream_id, stream, consumer_group, type, job_key, event_id, args, metadata, status, attempt, error, attempts, result,
-is_unique, unique_key, cancel_requested, version, revision, event_partition, event_sequence, event_time, run_at, updated_at
+is_unique, unique_key, cancel_requested, version, revision, event_partition, event_sequence, event_time, run_at, updated_at,
+queue_id, batch_id
 
 -- name: new_row
-SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, '', $14, $15, $16, $17, $18, $19, $20, $21, $22, $23
+SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, '', $14, $15, $16, $17, $18, $19, $20, $21, $22, $23, $24, $25
 
 -- name: new_row_postgres
 SELECT $1::text, $2::text, $3::text, $4::text, $5::text, $6::text, $7::text, $8::text, $9::text, $10::text, $11::integer, $12::text,
     $13::text, '', $14::boolean, $15::text, $16::boolean, $17::bigint, $18::bigint, $19::integer, $20::bigint, $21::bigint,
-    $22::bigint, $23::bigint
+    $22::bigint, $23::bigint, $24::text, $25::text
 
 -- name: has_stream_postgres
 -- Whether the stream of a new row still exists, given its Stream.Key.
-EXISTS (SELECT FROM {streams} WHERE name = $3::text AND id = $24::bigint)
+EXISTS (SELECT FROM {streams} WHERE name = $3::text AND id = $26::bigint)
 
 -- name: has_stream_sqlite
-EXISTS (SELECT 1 FROM {streams} WHERE name = $3 AND created_at = $24)
+EXISTS (SELECT 1 FROM {streams} WHERE name = $3 AND created_at = $26)
 
 -- name: add
 INSERT INTO {table} ({:columns}) {:new_row} WHERE {:has_stream} ON CONFLICT DO NOTHING
@@ -30,14 +31,14 @@ INSERT INTO {table} ({:columns}) {:new_row} WHERE {:has_stream} ON CONFLICT DO N
 INSERT IGNORE INTO {table} ({:columns}) VALUES {rows}
 
 -- name: add_row_mysql
-($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, '', $14, $15, $16, $17, $18, $19, $20, $21, $22, $23)
+($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, '', $14, $15, $16, $17, $18, $19, $20, $21, $22, $23, $24, $25)
 
 -- name: swap_row
 -- The columns of Write.listValues.
 SELECT $1 AS id, $2 AS stream_id, $3 AS consumer_group, $4 AS old_revision, $5 AS old_status, $6 AS revision, $7 AS version,
     $8 AS status, $9 AS attempt, $10 AS error, {:long_values}, $13 AS is_result_encoded, $14 AS unique_key,
     $15 AS stopping_key, $16 AS cancel_requested, $17 AS is_erased, $18 AS event_partition, $19 AS event_sequence,
-    $20 AS event_time, $21 AS run_at, $22 AS updated_at
+    $20 AS event_time, $21 AS run_at, $22 AS updated_at, $23 AS progress
 
 -- name: long_values
 $11 AS attempts, $12 AS result
@@ -48,7 +49,7 @@ $11 AS attempts, $12 AS result
 COALESCE($11 /*!80000 , UNCOMPRESS(NULL) */) AS attempts, COALESCE($12 /*!80000 , UNCOMPRESS(NULL) */) AS result
 
 -- name: assignments
--- A null result or run_at keeps the row's. {j.} names the table on MySQL, and is empty elsewhere.
+-- A null result, progress or run_at keeps the row's. {j.} names the table on MySQL, and is empty elsewhere.
 {j.}revision = u.revision, {j.}version = u.version, {j.}status = u.status, {j.}attempt = u.attempt, {j.}error = u.error,
 {j.}attempts = u.attempts, {j.}unique_key = u.unique_key, {j.}stopping_key = u.stopping_key,
 {j.}cancel_requested = u.cancel_requested, {j.}event_partition = u.event_partition, {j.}event_sequence = u.event_sequence,
@@ -58,7 +59,7 @@ COALESCE($11 /*!80000 , UNCOMPRESS(NULL) */) AS attempts, COALESCE($12 /*!80000 
 {j.}job_key = CASE WHEN u.is_erased THEN '' ELSE j.job_key END,
 {j.}args = CASE WHEN u.is_erased THEN '' ELSE j.args END,
 {j.}metadata = CASE WHEN u.is_erased THEN '' ELSE j.metadata END,
-{j.}progress = CASE WHEN u.is_erased THEN NULL ELSE j.progress END
+{j.}progress = CASE WHEN u.is_erased THEN NULL ELSE COALESCE(u.progress, j.progress) END
 
 -- name: is_unchanged
 -- The stream, the group and the status matter for a new job, whose revision is not random.
@@ -73,7 +74,7 @@ UPDATE {table} SET revision = $6, version = $7, status = $8, attempt = $9, error
     job_key = CASE WHEN $17 THEN '' ELSE job_key END,
     args = CASE WHEN $17 THEN '' ELSE args END,
     metadata = CASE WHEN $17 THEN '' ELSE metadata END,
-    progress = CASE WHEN $17 THEN NULL ELSE progress END
+    progress = CASE WHEN $17 THEN NULL ELSE COALESCE($23, progress) END
 WHERE id = $1 AND revision = $4 AND status = $5 AND stream_id = $2 AND consumer_group = $3
 
 -- name: swap_in_tx_sqlite
@@ -86,7 +87,8 @@ SELECT v->>0 AS id, v->>1 AS stream_id, v->>2 AS consumer_group, (v->3)::bigint 
     (v->5)::bigint AS revision, (v->6)::bigint AS version, v->>7 AS status, (v->8)::integer AS attempt, v->>9 AS error,
     v->>10 AS attempts, v->>11 AS result, (v->12)::boolean AS is_result_encoded, v->>13 AS unique_key, v->>14 AS stopping_key,
     (v->15)::boolean AS cancel_requested, (v->16)::boolean AS is_erased, (v->17)::integer AS event_partition,
-    (v->18)::bigint AS event_sequence, (v->>19)::bigint AS event_time, (v->>20)::bigint AS run_at, (v->21)::bigint AS updated_at
+    (v->18)::bigint AS event_sequence, (v->>19)::bigint AS event_time, (v->>20)::bigint AS run_at, (v->21)::bigint AS updated_at,
+    v->>22 AS progress
 FROM jsonb_array_elements($1::text::jsonb) v WHERE v->5 = v->5
 
 -- name: swap_postgres
@@ -117,16 +119,16 @@ UPDATE ({:swap_row}) u STRAIGHT_JOIN {table} j {use PRIMARY} ON {:is_unchanged} 
 SELECT revision FROM {table} {use PRIMARY} WHERE id IN ({list})
 
 -- name: is_removable
-cancel_requested = FALSE AND status NOT IN ('queued', 'running', 'retrying')
+cancel_requested = FALSE AND status NOT IN ('waiting', 'queued', 'running', 'retrying')
 
 -- name: list_old
-SELECT id FROM {table} {use finished} WHERE stream_id = $1 AND status = $2 AND updated_at <= $3 AND {:is_removable}
-ORDER BY updated_at LIMIT $4
+SELECT {:state} FROM {table} {use finished} WHERE stream_id = $1 AND status = $2 AND updated_at >= $3 AND updated_at <= $4 AND {:is_removable}
+ORDER BY updated_at LIMIT $5
 
 -- name: remove_old
 -- Adding 0 keeps the planner away from the index of finished jobs.
 DELETE FROM {table} WHERE updated_at + 0 <= $1 AND id IN ({list})
-  AND NOT (cancel_requested = TRUE OR CASE WHEN status IN ('queued', 'running', 'retrying') THEN TRUE ELSE FALSE END)
+  AND NOT (cancel_requested = TRUE OR CASE WHEN status IN ('waiting', 'queued', 'running', 'retrying') THEN TRUE ELSE FALSE END)
 
 -- name: remove_old_mysql
 -- Only this form of DELETE takes a hint.

@@ -1,0 +1,195 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/internal/match"
+	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/store"
+)
+
+// Every insert validates all its jobs, then writes their rows, and then publishes the events of those that had no twin.
+
+// newJob is a job that has been validated.
+type newJob struct {
+	queue     *queue
+	id        string
+	batchID   string
+	event     rheo.Event
+	runAt     time.Time
+	isDelayed bool
+	hasTime   bool // the user has set the event's timestamp
+}
+
+// prepareJobs makes the jobs members of a batch, unless batchID is empty.
+func (c *classes) prepareJobs(requests []Request, batchID string) (jobs []*newJob, err error) {
+	jobs = make([]*newJob, len(requests))
+	for i := range requests {
+		jobs[i], err = c.prepareMember(&requests[i], batchID)
+		if err != nil {
+			return nil, fmt.Errorf("job %d of %d: %w", i+1, len(requests), err)
+		}
+	}
+	return jobs, nil
+}
+
+func (c *classes) prepareJob(request *Request) (*newJob, error) { return c.prepareMember(request, "") }
+
+func (c *classes) prepareMember(request *Request, batchID string) (job *newJob, err error) {
+	if request.Event.ID != "" {
+		return nil, errkind.Invalidf("event", "has the ID %q, but Insert chooses its own; "+
+			"to run a job once for each ID, pass the event to the stream's Append or Schedule", request.Event.ID)
+	}
+	now := time.Now()
+	job = &newJob{batchID: batchID, runAt: now, isDelayed: request.At.After(now), hasTime: !request.Event.Timestamp.IsZero()}
+	job.event = withEntry(request.Event, batchEntry, batchID) // the user may have copied a member's metadata
+	job.queue, err = c.choose(&job.event)
+	if err != nil {
+		return nil, err
+	}
+	if job.isDelayed {
+		job.runAt = request.At
+	}
+	stream := job.queue.stream
+	job.event.ID = jobtable.NewEventID(stream.Name(), now)
+	job.id = jobtable.JobID(stream.Name(), job.event.ID)
+	if !job.hasTime {
+		job.event.Timestamp = job.runAt
+	}
+	return job, cmp.Or(rheohook.Jobs.CheckDueTime(job.runAt, now), rheohook.Jobs.PrepareEvent(stream, &job.event))
+}
+
+func (j *newJob) isWaiting() bool { return j.batchID == j.id }
+
+func (j *newJob) newRow(stream *jobtable.Stream) *jobtable.Row {
+	row := j.queue.table.NewRow(stream, j.queue.group.Name(), j.id, (*match.Event)(&j.event), j.runAt)
+	row.BatchID = j.batchID
+	if j.isWaiting() {
+		row.Status = jobtable.Waiting
+	}
+	return row
+}
+
+// addJobs takes at least one job, and all must be of the same table.
+func addJobs(ctx context.Context, tx jobtable.Tx, jobs []*newJob) ([]Inserted, error) {
+	streams := make(map[*queue]*jobtable.Stream)
+	for _, job := range jobs {
+		streams[job.queue] = job.queue.known.Load()
+	}
+	inserted, err := addRows(ctx, tx, jobs, streams)
+	if errors.Is(err, jobtable.ErrStreamChanged) {
+		removeRows(ctx, tx, jobs)
+		for q := range streams {
+			streams[q], err = q.followRecreation(ctx, tx)
+			if err != nil {
+				return nil, err
+			}
+		}
+		inserted, err = addRows(ctx, tx, jobs, streams)
+	}
+	if err == nil {
+		err = publishNew(ctx, tx, jobs, inserted)
+	}
+	if err != nil {
+		removeRows(ctx, tx, jobs)
+		return nil, err
+	}
+	return inserted, nil
+}
+
+// removeRows undoes an insert, because the user may commit in spite of an error. If it fails, the transaction can't commit.
+func removeRows(ctx context.Context, tx jobtable.Tx, jobs []*newJob) {
+	ids := make([]string, len(jobs))
+	for i, job := range jobs {
+		ids[i] = job.id
+	}
+	_ = jobs[0].queue.table.Remove(ctx, tx, ids)
+}
+
+func addRows(ctx context.Context, tx jobtable.Tx, jobs []*newJob, streams map[*queue]*jobtable.Stream) ([]Inserted, error) {
+	var rows []*jobtable.Row
+	rowOfJob := make([]int, len(jobs)) // twins in the same call share a row
+	rowOfKey := make(map[string]int)
+	for i, job := range jobs {
+		row := job.newRow(streams[job.queue])
+		index, hasTwin := rowOfKey[row.UniqueKey]
+		if !hasTwin {
+			index = len(rows)
+			rows = append(rows, row)
+		}
+		if row.UniqueKey != "" {
+			rowOfKey[row.UniqueKey] = index
+		}
+		rowOfJob[i] = index
+	}
+	ids, err := jobs[0].queue.table.InsertAll(ctx, tx, rows)
+	if err != nil {
+		return nil, err
+	}
+	inserted := make([]Inserted, len(jobs))
+	for i, job := range jobs {
+		id := ids[rowOfJob[i]]
+		inserted[i] = Inserted{ID: id, IsNew: id == job.id}
+	}
+	return inserted, nil
+}
+
+func publishNew(ctx context.Context, tx jobtable.Tx, jobs []*newJob, inserted []Inserted) error {
+	var queues []*queue
+	due := make(map[*queue][]rheo.Event)
+	delayed := make(map[*queue][]rheo.ScheduledEvent)
+	for i, job := range jobs {
+		q := job.queue
+		if !slices.Contains(queues, q) {
+			queues = append(queues, q)
+		}
+		switch {
+		case !inserted[i].IsNew, job.isWaiting():
+		case job.isDelayed:
+			scheduled := rheo.ScheduledEvent{Event: job.event, At: job.runAt}
+			if !job.hasTime {
+				scheduled.Timestamp = time.Time{} // the time of the append
+			}
+			delayed[q] = append(delayed[q], scheduled)
+		default:
+			due[q] = append(due[q], job.event)
+		}
+	}
+	for _, q := range queues {
+		for events := range slices.Chunk(delayed[q], store.MaxBatch) {
+			if err := q.stream.ScheduleTx(ctx, tx.(rheo.Tx), events...); err != nil {
+				return err
+			}
+		}
+		for events := range slices.Chunk(due[q], store.MaxBatch) {
+			if err := q.stream.AppendTx(ctx, tx.(rheo.Tx), events...); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// followRecreation returns the stream that now has the queue's name, to which an append would go as well.
+func (q *queue) followRecreation(ctx context.Context, tx jobtable.Tx) (*jobtable.Stream, error) {
+	stream, err := tx.FindStream(ctx, q.stream.Name())
+	if err != nil {
+		return nil, err
+	}
+	if stream.HasQueue(q.table.Name, q.group.Name()) {
+		q.known.Store(stream)
+		return stream, nil
+	}
+	if err := tx.RecordQueue(ctx, stream.Name, q.asRecorded()); err != nil {
+		return nil, err
+	}
+	return tx.FindStream(ctx, q.stream.Name()) // don't remember the stream, because tx may roll back
+}

@@ -1,0 +1,178 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/internal/timing"
+)
+
+// The workers publish the last job of a batch once its members have finished. Each checks a batch shortly after it has
+// handled one of the members. That misses a batch whose worker crashed just then, or whose last member was cancelled
+// elsewhere, so while any jobs are waiting, each worker also goes round all of them, a page per second. The sweep in
+// reconcile.go finds out that there are any, at no cost to a queue without batches.
+
+const (
+	batchPause    = 100 * time.Millisecond // lets one check serve many members
+	batchInterval = time.Second
+)
+
+// batchWatcher publishes the finished batches of all classes. It is safe for concurrent use.
+type batchWatcher struct {
+	classes      *classes
+	wake         chan struct{}
+	hasPublished atomic.Bool
+
+	mu    sync.Mutex
+	noted map[string]bool // the IDs of last jobs
+}
+
+func newBatchWatcher(classes *classes) *batchWatcher {
+	return &batchWatcher{classes: classes, wake: make(chan struct{}, 1), noted: make(map[string]bool)}
+}
+
+// note asks for a check of the batch with the given last job, and starts the rounds.
+func (w *batchWatcher) note(id string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.noted[id] = true
+	timing.TrySend(w.wake)
+}
+
+func (w *batchWatcher) takeNoted() []string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	ids := slices.Collect(maps.Keys(w.noted))
+	clear(w.noted)
+	return ids
+}
+
+// keepPublishing is a [task] that never fails.
+func (w *batchWatcher) keepPublishing(ctx context.Context) error {
+	sweeps := w.newSweeps()
+	var nextPage <-chan time.Time // nil while no job is known to be waiting
+	for {
+		var err error
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-w.wake:
+			err = w.publishReady(ctx, w.takeNoted())
+			if nextPage == nil {
+				nextPage = time.After(batchInterval)
+			}
+		case <-nextPage:
+			var hasWaiting bool
+			hasWaiting, err = w.publishNextPages(ctx, sweeps)
+			nextPage = nil
+			if hasWaiting || err != nil {
+				nextPage = time.After(batchInterval)
+			}
+		}
+		if err != nil {
+			w.classes.byPriority[Normal].warn(ctx, "cannot start the last job of a batch; trying again", err)
+		}
+		timing.WaitUnlessEnded(batchPause, ctx.Done())
+	}
+}
+
+func (w *batchWatcher) newSweeps() map[*queue]*jobtable.Sweep {
+	sweeps := make(map[*queue]*jobtable.Sweep)
+	for _, q := range w.classes.list() {
+		sweeps[q] = &jobtable.Sweep{Status: jobtable.Waiting}
+	}
+	return sweeps
+}
+
+// publishAll makes one whole round.
+func (w *batchWatcher) publishAll(ctx context.Context) error {
+	for sweeps := w.newSweeps(); len(sweeps) > 0; {
+		if _, err := w.publishNextPages(ctx, sweeps); err != nil {
+			return err
+		}
+		maps.DeleteFunc(sweeps, func(_ *queue, s *jobtable.Sweep) bool { return s.IsAtStart() })
+	}
+	return nil
+}
+
+func (w *batchWatcher) publishNextPages(ctx context.Context, sweeps map[*queue]*jobtable.Sweep) (hasWaiting bool, err error) {
+	listing, cancel := context.WithTimeout(ctx, maxCallTime)
+	defer cancel()
+	var ids []string
+	for q, sweep := range sweeps {
+		stream := q.known.Load()
+		if stream == nil { // the class doesn't exist
+			continue
+		}
+		hasWaiting = hasWaiting || !sweep.IsAtStart()
+		pages, err := q.table.AdvanceSweeps(listing, stream.ID, jobtable.ListSize, sweep)
+		if err != nil {
+			return false, err
+		}
+		for _, r := range pages[jobtable.Waiting] {
+			ids = append(ids, r.ID)
+		}
+	}
+	return hasWaiting || len(ids) > 0, w.publishReady(ctx, ids)
+}
+
+// publishReady publishes those of the waiting jobs whose members have finished.
+func (w *batchWatcher) publishReady(ctx context.Context, ids []string) error {
+	listing, cancel := context.WithTimeout(ctx, maxCallTime)
+	defer cancel()
+	ready, err := w.classes.byPriority[Normal].table.ListReady(listing, ids)
+	if err != nil {
+		return err
+	}
+	for _, r := range ready {
+		q := w.classes.find(r.Stream)
+		if q == nil || q.known.Load() == nil || q.known.Load().ID != r.StreamID {
+			continue
+		}
+		isReady, publishErr := q.publishWaiting(ctx, r)
+		if isReady { // even if the outcome is unknown, or another process was first
+			w.hasPublished.Store(true)
+		}
+		if errors.Is(publishErr, rheo.ErrUnavailable) {
+			return publishErr
+		}
+		err = errors.Join(err, publishErr) // one batch's trouble doesn't hold up the others
+	}
+	return err
+}
+
+// publishWaiting gives a waiting job its event, unless a member has been retried since the row was listed.
+func (q *queue) publishWaiting(ctx context.Context, r *jobtable.Row) (isReady bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
+	defer cancel()
+	counts, err := q.table.CountMembers(ctx, r.ID)
+	batch := newBatch(counts)
+	if err != nil || batch.Unfinished > 0 {
+		return false, err
+	}
+	event := WithBatch(rheo.Event(r.Event(1)), batch)
+	event.Timestamp = time.Now()
+	err = q.pool.RunLocking(ctx, func(ctx context.Context, tx jobtable.Tx) error {
+		isReleased, err := q.table.ReleaseWaiting(ctx, tx, r, event.Metadata, event.Timestamp)
+		if err != nil || !isReleased {
+			return err
+		}
+		return q.stream.AppendTx(ctx, tx.(rheo.Tx), event)
+	})
+	if !errors.Is(err, rheo.ErrInvalid) {
+		return true, err
+	}
+	reason := "the job's event cannot be appended: " + err.Error() // this process may allow only smaller payloads
+	_, _, err = jobtable.TryEdits(ctx, []*jobtable.Row{r}, func(r *jobtable.Row) bool {
+		r.Fail(reason)
+		return true
+	})
+	return false, err
+}

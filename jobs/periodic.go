@@ -1,0 +1,55 @@
+package jobs
+
+import (
+	"context"
+	"sync"
+
+	"github.com/rheo-go/rheo"
+)
+
+// Repeat registers a periodic job, which is added on a schedule for as long as [Table.Run] runs. Each occurrence runs once,
+// however many processes register it under the same name. [rheo.Stream.Repeat] describes the details, such as what happens
+// to occurrences during downtime. If the job is invalid, Run returns [rheo.ErrInvalid]. A drain ignores periodic jobs.
+func (t *Table[X]) Repeat(name string, times rheo.Recurrence, event rheo.Event) {
+	t.classes.periodic.add(func(ctx context.Context) error {
+		event := event
+		q, err := t.classes.choose(&event)
+		if err != nil {
+			return wrapError("repeat the job "+name, err)
+		}
+		return q.stream.Repeat(ctx, name, times, event)
+	})
+}
+
+type periodicJobs struct {
+	mu    sync.Mutex
+	all   []task
+	start func(task) // nil unless a consumer is running
+}
+
+func (p *periodicJobs) add(job task) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.all = append(p.all, job)
+	if p.start != nil {
+		p.start(job)
+	}
+}
+
+// startAll passes each job to start, including those that are added before stop is called.
+func (p *periodicJobs) startAll(start func(task)) (stop func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.start != nil { // a second consumer, which is about to be refused
+		return func() {}
+	}
+	p.start = start
+	for _, job := range p.all {
+		start(job)
+	}
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.start = nil
+	}
+}

@@ -1,0 +1,100 @@
+package jobs
+
+import (
+	"cmp"
+	"maps"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/jobtable"
+)
+
+// Priority is how urgent a job is. A free worker takes the most urgent job that its process has fetched, so a backlog of
+// urgent jobs holds up all others. A job that has started is never interrupted for a more urgent one.
+//
+// The normal jobs of a queue "mail" are in the stream of that name, and the others in "mail:high" and "mail:low". Each of
+// these classes has its own group, so it has its own lag, dead letters, rate and other settings. A new class starts with a
+// copy of the queue's settings.
+type Priority string
+
+// The priorities. List those that you use in [Options].Priorities.
+const (
+	High   Priority = jobtable.High
+	Normal Priority = "normal"
+	Low    Priority = jobtable.Low
+)
+
+var priorities = []Priority{High, Normal, Low} // the most urgent first
+
+// priorityEntry is the metadata entry that WithPriority sets. It isn't stored.
+const priorityEntry = "rheo_priority"
+
+// WithPriority returns a copy of the event that is inserted or repeated with the priority. The request is a metadata entry,
+// so call WithPriority after you have set Metadata. It has no effect on an event that you append or schedule yourself.
+func WithPriority(event rheo.Event, priority Priority) rheo.Event {
+	return withEntry(event, priorityEntry, string(priority))
+}
+
+// withEntry returns a copy of the event with a metadata entry, or without it if the value is empty.
+func withEntry(event rheo.Event, name, value string) rheo.Event {
+	if old, hasEntry := event.Metadata[name]; !hasEntry && value == "" || old == value && value != "" {
+		return event
+	}
+	metadata := make(map[string]string, len(event.Metadata)+1)
+	maps.Copy(metadata, event.Metadata)
+	delete(metadata, name)
+	if value != "" {
+		metadata[name] = value
+	}
+	event.Metadata = metadata
+	return event
+}
+
+// classes is a table's queues, one for each priority, and what they have in common.
+type classes struct {
+	byPriority map[Priority]*queue // has only Normal unless isFromOpen is true; never changes after that
+	isFromOpen bool
+	periodic   periodicJobs
+	policies   highestPolicy
+}
+
+// newClass returns the queue for one of q's priorities, whose stream may not exist.
+func (q *queue) newClass(priority Priority) *queue {
+	stream := q.stream.Client().Stream(jobtable.NameClass(q.stream.Name(), string(priority)))
+	class := newQueue(q.pool, stream.Group(q.group.Name()))
+	class.table = q.table
+	class.classOf = q.stream.Name()
+	class.running = q.running
+	return class
+}
+
+// list returns the queues, the most urgent first.
+func (c *classes) list() (queues []*queue) {
+	for _, priority := range priorities {
+		if q := c.byPriority[priority]; q != nil {
+			queues = append(queues, q)
+		}
+	}
+	return queues
+}
+
+// find returns the queue that has a stream, or nil.
+func (c *classes) find(stream string) *queue {
+	for _, q := range c.byPriority {
+		if q.stream.Name() == stream {
+			return q
+		}
+	}
+	return nil
+}
+
+// choose returns the queue for an event's priority, which it removes from the event.
+func (c *classes) choose(event *rheo.Event) (*queue, error) {
+	priority := cmp.Or(Priority(event.Metadata[priorityEntry]), Normal)
+	q := c.byPriority[priority]
+	if q == nil || !q.isDeclared {
+		return nil, errkind.Invalidf("priority", "is %q, which the queue doesn't have; list it in the Options.Priorities of jobs.Open", priority)
+	}
+	*event = withEntry(*event, priorityEntry, "")
+	return q, nil
+}

@@ -1,0 +1,46 @@
+package jobs
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo/internal/jobtable"
+)
+
+// SetProgress sets the Progress of the job whose handler has ctx, such as "40 of 200", which is cut to 1 KiB. Call it as
+// often as you like, because it only remembers the text. The latest one is saved in the background about once per second,
+// and when the handler returns. Each attempt starts without a progress.
+//
+// On SQLite, nothing can be saved while a transaction is writing, and that includes the handler's own.
+func SetProgress(ctx context.Context, progress string) {
+	progress = jobtable.FitProgress(progress)
+	for _, output := range listOutputs(ctx) {
+		output.Progress.Store(&progress)
+	}
+}
+
+const progressInterval = 700 * time.Millisecond
+
+// saveProgress writes the new reports of all running jobs together. After a failure, the next call tries again.
+func (j *runningJobs) saveProgress(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
+	defer cancel()
+	var runs []*run
+	var rows []*jobtable.Row
+	for _, r := range j.list() {
+		progress := r.output.Progress.Load()
+		if progress != nil && *progress != r.savedProgress && !r.isSaving.Load() {
+			row := *r.row
+			row.Progress = progress
+			runs = append(runs, r)
+			rows = append(rows, &row)
+		}
+	}
+	missed, err := jobtable.SaveProgress(ctx, rows)
+	for i, r := range runs {
+		if err == nil && !slices.Contains(missed, rows[i]) {
+			r.savedProgress = *rows[i].Progress
+		}
+	}
+}

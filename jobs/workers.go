@@ -1,0 +1,163 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/internal/timing"
+)
+
+// Run runs the queue's jobs until ctx is cancelled, and then shuts down as [rheo.Consumer.Run] does. The options'
+// Concurrency is the number of workers, which all priorities share, whereas RateLimit and MaxInFlight apply to each.
+//
+// Run also adds the periodic jobs from [Table.Repeat], and starts the last job of each batch that has finished. It
+// finishes the jobs whose handlers don't learn of their end, such as a job that keeps crashing its process, and keeps
+// cancelled jobs from using up a rate. For a table from [Open], it raises limits and removes old jobs as well.
+func (t *Table[X]) Run(ctx context.Context, handler rheo.Handler, options *rheo.ConsumerOptions) error {
+	return t.NewConsumer(handler, options).Run(ctx)
+}
+
+// NewConsumer returns the consumer that [Table.Run] would run. Use it to run several queues with [rheo.RunAll], or to call
+// [rheo.Consumer.Drain], which covers all priorities and the last job of every batch that has finished.
+func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptions) *rheo.Consumer {
+	w := &workers{classes: t.classes, own: t.queue, batches: newBatchWatcher(t.classes)}
+	o := *cmp.Or(options, new(rheo.ConsumerOptions))
+	attempts, timeout := t.classes.policies.read()
+	w.highestAttempts = attempts
+	formerTimeout := raiseTimeout(&o, timeout)
+	pool := new(consumer.Pool)
+	for _, q := range t.classes.list() {
+		c := &companion{queue: q, batches: w.batches, formerTimeout: formerTimeout, inPool: pool.AddClass()}
+		c.consumer = rheo.NewConsumer(q.group, handler, &o)
+		rheohook.Jobs.SetCompanion(c.consumer, c, c.inPool)
+		w.companions = append(w.companions, c)
+	}
+	return rheohook.Jobs.NewQueueConsumer(w)
+}
+
+// workers runs a consumer for each of a table's classes. It implements [storehook.Queue].
+type workers struct {
+	classes         *classes
+	own             *queue
+	companions      []*companion // the most urgent first
+	batches         *batchWatcher
+	highestAttempts int
+}
+
+func (w *workers) Run(ctx context.Context) error {
+	existing, err := w.prepare(ctx)
+	for failures := 1; errkind.IsTemporary(err) && ctx.Err() == nil; failures++ {
+		w.own.warn(ctx, cannotPrepare, err)
+		timing.WaitUnlessEnded(timing.StoreBackoff.Delay(failures), ctx.Done())
+		existing, err = w.prepare(ctx)
+	}
+	if err != nil && ctx.Err() == nil {
+		return wrapError("run the queue "+w.own.stream.Name(), err)
+	}
+	ctx, tasks := newTaskGroup(ctx)
+	for _, c := range existing {
+		c.startRun(tasks)
+	}
+	tasks.start(w.batches.keepPublishing)
+	stopAdding := w.classes.periodic.startAll(tasks.start)
+	if w.classes.isFromOpen {
+		for _, c := range w.companions {
+			tasks.start(c.keepRemoving)
+		}
+		w.followSettings(ctx, tasks)
+	}
+	<-ctx.Done()
+	stopAdding()
+	return tasks.stop()
+}
+
+// followSettings starts the classes that other processes add, until ctx is cancelled.
+func (w *workers) followSettings(ctx context.Context, tasks *taskGroup) {
+	repeatAfterWait(ctx, sweepInterval, func(ctx context.Context) {
+		existing, err := w.prepare(ctx)
+		if err != nil {
+			w.own.warn(ctx, cannotPrepare, err)
+		}
+		for _, c := range existing {
+			if !c.isDeclared && !c.isRunning.Load() {
+				c.startRun(tasks)
+			}
+		}
+	})
+}
+
+func (c *companion) startRun(tasks *taskGroup) {
+	c.inPool.ExpectRun()
+	c.isRunning.Store(true)
+	tasks.start(func(ctx context.Context) error {
+		defer c.isRunning.Store(false)
+		return c.excuseDeletion(c.consumer.Run(ctx))
+	})
+}
+
+// excuseDeletion lets you delete the stream of a priority that no program asks for any more.
+func (c *companion) excuseDeletion(err error) error {
+	if !c.isDeclared && errors.Is(err, rheo.ErrNotFound) {
+		return nil
+	}
+	return err
+}
+
+const cannotPrepare = "cannot read the queue's settings; trying again"
+
+// prepare returns the classes to run. For a table from Open, it reads their retention and raises their attempts.
+func (w *workers) prepare(ctx context.Context) (existing []*companion, err error) {
+	if !w.classes.isFromOpen {
+		return w.companions, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
+	defer cancel()
+	var names []string
+	for _, c := range w.companions {
+		names = append(names, c.stream.Name())
+	}
+	infos, err := rheohook.Jobs.ReadStreams(w.own.stream.Client(), ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range w.companions {
+		i := slices.IndexFunc(infos, func(info rheo.StreamInfo) bool { return info.Name == c.stream.Name() })
+		isRecorded := i >= 0 && slices.Contains(infos[i].JobTables, rheo.JobTable(c.asRecorded()))
+		if !isRecorded && !c.isDeclared {
+			c.maxAge.Store(0)
+			continue
+		}
+		if i >= 0 {
+			c.maxAge.Store(int64(infos[i].Config.MaxAge))
+		}
+		err := c.raiseAttempts(ctx, w.highestAttempts)
+		if err != nil && !errors.Is(err, rheo.ErrNotFound) { // the consumer reports that
+			return nil, err
+		}
+		existing = append(existing, c)
+	}
+	return existing, nil
+}
+
+// Health is that of the queue's own consumer, unless another class has trouble.
+func (w *workers) Health() (health rheo.Health) {
+	inFlight := 0
+	for _, c := range w.companions {
+		if !c.isDeclared && !c.isRunning.Load() {
+			continue
+		}
+		ofClass := c.consumer.Health()
+		inFlight += ofClass.InFlight
+		if health.Err == nil && (ofClass.Err != nil || c.queue == w.own) {
+			health = ofClass
+		}
+	}
+	health.InFlight = inFlight
+	return health
+}
