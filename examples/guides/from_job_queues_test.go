@@ -18,7 +18,8 @@ import (
 	"github.com/rheo-go/rheo/rheotest"
 )
 
-// This file has the code of from-job-queues.md, and of the sections on policies and middleware in other pages.
+// This file runs jobs without package jobs, as from-job-queues.md describes. It has the code of the sections on policies,
+// middleware and StartingNow in other pages.
 
 // videoService records what its jobs do, and the lines of its logger.
 type videoService struct {
@@ -65,7 +66,7 @@ func (s *videoService) runWorkers(ctx context.Context, client *rheo.Client) erro
 		Announce.Handle(s.announce).With(rheo.Policy{MaxAttempts: 10, Timeout: 30 * time.Second, RetryDelay: growByMinutes}),
 		Prune.Handle(s.prune).With(rheo.Policy{Timeout: time.Minute}),
 	)
-	consumer := rheo.NewConsumer(workers, logFailures(s.logger, handler), &rheo.ConsumerOptions{
+	consumer := rheo.NewConsumer(workers, s.logFailures(handler), &rheo.ConsumerOptions{
 		Concurrency:    4,             // was MaxWorkers
 		HandlerTimeout: 2 * time.Hour, // at least the longest Timeout
 	})
@@ -73,7 +74,7 @@ func (s *videoService) runWorkers(ctx context.Context, client *rheo.Client) erro
 	tasks, ctx := errgroup.WithContext(ctx)
 	tasks.Go(func() error { return consumer.Run(ctx) })
 	tasks.Go(func() error {
-		daily := rheo.StartingNow(rheo.Every(24 * time.Hour)) // was RunOnStart
+		daily := rheo.StartingNow(rheo.Every(24 * time.Hour))
 		return queue.Repeat(ctx, "prune", daily, Prune.New("prune", struct{}{}))
 	})
 	return tasks.Wait()
@@ -91,11 +92,11 @@ func (s *videoService) markFailed(ctx context.Context, d *rheo.Delivery, failure
 	return s.setStatus(ctx, args.VideoID, "failed: "+failure.Error())
 }
 
-func logFailures(logger *slog.Logger, next rheo.Handler) rheo.Handler {
+func (s *videoService) logFailures(next rheo.Handler) rheo.Handler {
 	return func(ctx context.Context, d *rheo.Delivery) error {
 		err := next(ctx, d)
 		if rheo.IsFailure(err) { // false for nil, Release, Throttle and Continue
-			logger.ErrorContext(ctx, "job failed", "type", d.Type, "attempt", d.Attempt, "error", err)
+			s.logger.ErrorContext(ctx, "job failed", "type", d.Type, "attempt", d.Attempt, "error", err)
 		}
 		return err
 	}
@@ -206,7 +207,7 @@ func TestMiddlewareForOneType(t *testing.T) {
 	s := &videoService{}
 	s.logger = slog.New(slog.NewTextHandler(s, nil))
 	handler := rheo.Route(
-		Transcode.HandleWith(logFailures(s.logger, rheo.HandleJSON(s.transcode))).With(rheo.Policy{MaxAttempts: 3}),
+		Transcode.HandleWith(s.logFailures(rheo.HandleJSON(s.transcode))).With(rheo.Policy{MaxAttempts: 3}),
 	)
 	expect(t, rheotest.Handle(t, handler, Transcode.New("", TranscodeArgs{VideoID: "deleted"})), "reject: deleted")
 	expect(t, s.logged, "1")

@@ -11,8 +11,8 @@ import (
 	"github.com/rheo-go/rheo/rheotest"
 )
 
-// This file has the recipes for priorities in from-job-queues.md. In both, password resets arrive behind a backlog of
-// newsletters that would take minutes.
+// This file has the recipe for one quota in job-patterns.md, and those for priorities without a SQL database in
+// from-job-queues.md. In each, password resets arrive behind a backlog of newsletters that would take minutes.
 
 var (
 	Newsletter    = rheo.NewType[string]("newsletter")
@@ -69,11 +69,12 @@ func (m *mailer) check(t *testing.T, run, reset func(context.Context) error, max
 func TestPrioritiesInOneStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
-		mail := rheotest.New(t, "mail").Stream("mail")
+		client := rheotest.New(t, "mail")
+		mail := client.Stream("mail")
 		address := "ada@example.org"
 		userID := "user-7"
 
-		workers, err := mail.EnsureGroup(ctx, "workers", &rheo.GroupConfig{
+		workers, err := client.Stream("mail").EnsureGroup(ctx, "workers", &rheo.GroupConfig{
 			Ordering: rheo.OrderingNone,
 			Rate:     rheo.Rate{Events: 40, Per: time.Second},
 		})

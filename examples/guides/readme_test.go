@@ -9,7 +9,9 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/jobs"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/pgstore/pgstoretest"
 )
@@ -74,4 +76,50 @@ func TestReasonForRheo(t *testing.T) {
 	must(t, billing.WaitFor(ctx, rheo.End))
 	must(t, pool.QueryRow(ctx, "SELECT sum(due) FROM invoices").Scan(&owed))
 	expect(t, owed, "42")
+}
+
+type Message struct{ To string }
+
+var Welcome = rheo.NewType[Message]("welcome")
+
+func sendWelcome(ctx context.Context, _ *rheo.Delivery, message Message) error {
+	jobs.SetResult(ctx, "sent to "+message.To)
+	return nil
+}
+
+func welcomeAlice(ctx context.Context, client *rheo.Client, txs rheo.Transactor[pgx.Tx]) error {
+	mail, err := jobs.Open(ctx, client, txs, "mail", nil)
+	if err != nil {
+		return err
+	}
+	err = txs.Run(ctx, func(tx pgx.Tx) error {
+		job := Welcome.New("alice", Message{To: "alice@example.org"})
+		_, _, err = mail.InsertTx(ctx, tx, job, 0) // commits with your data
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	welcome := jobs.Handle(mail, Welcome, sendWelcome, rheo.Policy{MaxAttempts: 5})
+	return mail.Run(ctx, rheo.Route(welcome), nil)
+}
+
+func TestJobOfTheReadme(t *testing.T) {
+	client, pool := pgstoretest.New(t, testservers.Postgres(t).Database(t))
+	txs := pgstore.NewTransactor(pool)
+	ctx, stop := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer stop()
+	mail, err := jobs.Open(ctx, client, txs, "mail", nil)
+	must(t, err)
+	running.Go(func() { expect(t, welcomeAlice(ctx, client, txs), "<nil>") })
+
+	var succeeded []jobs.Job
+	await.Until(t, "the job has succeeded", func() bool {
+		succeeded, err = mail.List(ctx, jobs.Succeeded, 1)
+		must(t, err)
+		return len(succeeded) == 1
+	})
+	expect(t, succeeded[0].Result, "sent to alice@example.org")
 }

@@ -1,8 +1,8 @@
-// Jobs downloads videos with a job table. It drops a duplicate, cancels one job, runs the rest, and lists them by status:
+// Jobs downloads videos with a job queue. It drops a duplicate, cancels one job, runs the rest, and lists them by status:
 //
 //	go run ./jobs
 //
-// It uses SQLite and needs no server. docs/guides/job-patterns.md explains the code.
+// It uses SQLite and needs no server. docs/guides/background-jobs.md explains the code.
 package main
 
 import (
@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	_ "modernc.org/sqlite"
 
@@ -46,7 +45,7 @@ func run(ctx context.Context, _ []string, out io.Writer) error {
 	if err := store.EnsureSchema(ctx); err != nil {
 		return err
 	}
-	table, err := openQueue(ctx, rheo.New(store, nil), sqlitestore.NewTransactor(db), "videos")
+	table, err := jobs.Open(ctx, rheo.New(store, nil), sqlitestore.NewTransactor(db), "videos", nil)
 	if err != nil {
 		return err
 	}
@@ -82,16 +81,4 @@ func run(ctx context.Context, _ []string, out io.Writer) error {
 		}
 	}
 	return nil
-}
-
-func openQueue(ctx context.Context, client *rheo.Client, txs rheo.Transactor[*sql.Tx], name string) (*jobs.Table[*sql.Tx], error) {
-	stream, err := client.EnsureStream(ctx, name, &rheo.StreamConfig{MaxAge: 7 * 24 * time.Hour})
-	if err != nil {
-		return nil, err
-	}
-	workers, err := stream.EnsureGroup(ctx, "workers", nil)
-	if err != nil {
-		return nil, err
-	}
-	return jobs.New(ctx, workers, txs, nil)
 }

@@ -38,7 +38,19 @@ dogs cancelled: attempt 0, result "", error ""
 	}
 }
 
-// The rest of this file has the remaining code of docs/guides/job-patterns.md.
+// The rest of this file runs queues from jobs.New, which docs/reference/jobs.md describes.
+
+func openQueue(ctx context.Context, client *rheo.Client, txs rheo.Transactor[*sql.Tx], name string) (*jobs.Table[*sql.Tx], error) {
+	stream, err := client.EnsureStream(ctx, name, &rheo.StreamConfig{MaxAge: 7 * 24 * time.Hour})
+	if err != nil {
+		return nil, err
+	}
+	workers, err := stream.EnsureGroup(ctx, "workers", nil)
+	if err != nil {
+		return nil, err
+	}
+	return jobs.New(ctx, workers, txs, nil)
+}
 
 var Notify = rheo.NewType[string]("notify")
 

@@ -1,6 +1,6 @@
 // Package jobs adds a job table to a Rheo group, on PostgreSQL or SQLite. A job is unique until it has finished, can
-// be cancelled before or while it runs, and keeps its status, attempt and result. Copy this file into your project;
-// docs/guides/job-patterns.md shows how to use it.
+// be cancelled before or while it runs, and keeps its status, attempt and result. Users copied this file into their projects;
+// CHANGELOG.md shows how to move from it.
 package jobs
 
 // Rheo decides when a job runs, and the row records how it went. Two rules keep them in agreement:
