@@ -154,10 +154,10 @@ func TestInsertMany(t *testing.T) {
 func TestUniqueJobAndCancel(t *testing.T) {
 	ctx := t.Context()
 	s := newService(t)
-	exports := s.exports
-	report := Report{Name: "orders", Pages: 1}
+	mail := s.mail
+	job := Welcome.New("alice", Message{})
 	insert := func() (string, bool) {
-		id, isNew, err := exports.Insert(ctx, jobs.Unique(Export.New("alice", report)), 0)
+		id, isNew, err := mail.Insert(ctx, jobs.Unique(job), 0)
 		must(t, err)
 		return id, isNew
 	}
@@ -166,7 +166,7 @@ func TestUniqueJobAndCancel(t *testing.T) {
 	expect(t, second, first)
 	expect(t, isNew, "false")
 
-	found, err := s.mail.CancelKey(ctx, "alice") // through the other queue
+	found, err := s.exports.CancelKey(ctx, "alice") // through the other queue
 	must(t, err)
 	expect(t, found, "true")
 	_, isNew = insert()
