@@ -27,7 +27,7 @@ func init() {
 		NextScheduled:       (*Client).findNextScheduled,
 		SimulateProcess:     func(c *Client) { c.consumers.SimulateProcess() },
 	}
-	storehook.RegisteredForJobs = storehook.JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, StreamInfo, DrainResult, Health]{
+	storehook.RegisteredForJobs = storehook.JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, StreamInfo, DrainResult, Health, Policy, Handler]{
 		Describe:         func(c *Client) (*slog.Logger, string) { return c.logger, c.process },
 		DescribeStream:   describeForJobs,
 		ReadStreams:      (*Client).readStreams,
@@ -45,6 +45,7 @@ func init() {
 		ListUnfinished:   (*Group).listUnfinished,
 		Reopen:           (*Group).reopenJobEvents,
 		HoldsLease:       (*Group).holdsLease,
+		ApplyPolicy:      (*Policy).wrap,
 		IsStrict:         func(d *Delivery) bool { return settingsOf(d).isStrict.Load() },
 		IsAckedTx:        func(d *Delivery) bool { return d.held != nil && d.held.IsAckedTx() },
 		IsRefusal:        func(err error) bool { return errors.As(err, new(*refusalError)) },

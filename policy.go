@@ -28,8 +28,8 @@ import (
 // and the consumer.
 //
 // A policy can only tighten their limits, so set [GroupConfig].MaxAttempts and [ConsumerOptions].HandlerTimeout to the
-// highest values that any type needs. If a field cannot take effect, the consumer keeps running, and logs a warning
-// when it first handles the type.
+// highest values that any type needs; a queue from jobs.Open does that for you. If a field cannot take effect, the
+// consumer keeps running, and logs a warning when it first handles the type.
 type Policy struct {
 	// MaxAttempts is how many times an event may fail before it becomes a dead letter. Errors, panics and timeouts
 	// count, across all steps of a job. [Release], [Throttle], [Continue], a shutdown, a crash and a lost lease don't,

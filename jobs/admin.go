@@ -26,7 +26,8 @@ type Record struct {
 	Job
 	// Group is the group that runs the job.
 	Group string
-	// EventID, Partition and Sequence identify the job's event. Sequence is 0 until the first delivery.
+	// EventID, Partition and Sequence identify the job's event. Sequence is 0 until the first delivery. The last
+	// job of a batch has no EventID until its members have finished.
 	EventID   string
 	Partition int
 	Sequence  int64
@@ -37,7 +38,7 @@ type Record struct {
 	IsUnique, IsCancelling, IsErased bool
 	// BatchID is set for a member of a batch, and is the ID of the batch's last job.
 	BatchID string
-	// Batch counts the members of a [Waiting] job. Only [Admin.Get] sets it.
+	// Batch counts the members of a last job that has no event. Only [Admin.Get] sets it.
 	Batch *Batch
 }
 
@@ -61,7 +62,9 @@ func newRecord(r *jobtable.Row, stream *jobtable.Stream) Record {
 		Job: describeJob(r), Group: r.Group, EventID: event.ID, Partition: event.Partition, Sequence: r.Sequence, Metadata: event.Metadata,
 		IsUnique: r.IsUnique, IsCancelling: r.Status == jobtable.Running && r.IsCancelRequested, IsErased: r.IsErased,
 	}
-	if !r.IsUnpublished() {
+	if r.IsUnpublished() {
+		record.EventID = ""
+	} else {
 		record.BatchID = r.BatchID
 	}
 	for _, a := range r.Attempts() {
@@ -113,7 +116,7 @@ func (a *Admin) get(ctx context.Context, id string) (Record, error) {
 }
 
 func addMembers(ctx context.Context, record Record, table *jobtable.Table) (Record, error) {
-	if record.Status != Waiting {
+	if record.EventID != "" {
 		return record, nil
 	}
 	counts, err := table.CountMembers(ctx, record.ID)

@@ -10,7 +10,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
-	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -29,24 +28,25 @@ import (
 func Handle[X, T any](
 	t *Table[X], jobType *rheo.Type[T], work func(context.Context, *rheo.Delivery, T) error, policy rheo.Policy,
 ) rheo.TypeHandler {
-	h := &typeHandler{classes: new(classes), work: jobType.Handle(work), policy: policy}
+	h := &typeHandler{classes: new(classes), policy: policy}
 	if t != nil {
 		h.classes = t.classes
 	}
 	if h.classes.isFromOpen {
 		h.classes.policies.add(&policy)
 	}
-	return jobType.Handle(func(ctx context.Context, d *rheo.Delivery, _ T) error { return h.handle(ctx, d) })
+	return jobType.Handle(func(ctx context.Context, d *rheo.Delivery, payload T) error {
+		return h.handle(ctx, d, func(ctx context.Context, d *rheo.Delivery) error { return work(ctx, d, payload) })
+	})
 }
 
 type typeHandler struct {
 	classes *classes
-	work    rheo.TypeHandler
 	policy  rheo.Policy
 }
 
 // handle puts the policy inside, so that panics and timeouts reach runJob as errors.
-func (h *typeHandler) handle(ctx context.Context, d *rheo.Delivery) error {
+func (h *typeHandler) handle(ctx context.Context, d *rheo.Delivery, work rheo.Handler) error {
 	policy := h.policy
 	state, isInConsumer := ctx.Value(callKey{}).(*call)
 	if isInConsumer {
@@ -60,14 +60,14 @@ func (h *typeHandler) handle(ctx context.Context, d *rheo.Delivery) error {
 		return fmt.Errorf("%w: the handler is for another queue than the group %q of stream %q; pass jobs.Handle the table that runs it",
 			rheo.ErrInvalid, d.Group, d.Stream)
 	case !isOwn:
-		return rheo.Route(h.work.With(policy))(context.WithValue(ctx, runKey{}, new(run)), d)
+		return rheohook.Jobs.ApplyPolicy(&policy, work)(context.WithValue(ctx, runKey{}, new(run)), d)
 	case isInConsumer && state.hasUnsaved(): // middleware has called us again after a success
 		return nil
 	case !rheohook.Jobs.IsStrict(d): // a strict group has no last failure, and warns of a policy that expects one
 		policy.OnLastFailure = saveLastFailure(policy.OnLastFailure)
 	}
 	batchID := d.Metadata[batchEntry]
-	err := q.handleJob(ctx, d, rheo.Route(h.work.With(policy)))
+	err := q.handleJob(ctx, d, rheohook.Jobs.ApplyPolicy(&policy, work))
 	if !isInConsumer && batchID != "" { // nobody else would
 		if err := newBatchWatcher(h.classes).publishReady(ctx, []string{batchID}); err != nil {
 			q.warn(ctx, "cannot start the last job of a batch; run the queue with Table.Run, which tries again", err)
@@ -86,13 +86,13 @@ type run struct {
 	// keepSaving calls saveUntilEnd with the handler's own context, which a policy doesn't pass to OnLastFailure.
 	keepSaving func(*jobtable.Outcome) (Status, error)
 
-	output        storehook.JobOutput
-	savedProgress string      // only saveProgress uses it
-	hasCompleteTx atomic.Bool // CompleteTx has worked, but its transaction may have rolled back
-	isIgnored     bool
-	hasFailed     bool // OnLastFailure has tried to save the job, and got lastStatus and lastErr
-	lastStatus    Status
-	lastErr       error
+	result, progress atomic.Pointer[string]
+	savedProgress    string      // only saveProgress uses it
+	hasCompleteTx    atomic.Bool // CompleteTx has worked, but its transaction may have rolled back
+	isIgnored        bool
+	hasFailed        bool // OnLastFailure has tried to save the job, and got lastStatus and lastErr
+	lastStatus       Status
+	lastErr          error
 
 	isSaving atomic.Bool   // the handler has returned
 	ended    chan struct{} // closed after the save
@@ -221,26 +221,6 @@ func saveLastFailure(notify func(context.Context, *rheo.Delivery, error) error) 
 		defer cancel()
 		return notify(ctx, d, failure)
 	}
-}
-
-// SetResult sets the Result of the job whose handler has ctx. It is saved when the handler returns, or by
-// [Table.CompleteTx], so call it before that. The result may be any bytes, and is stored whole. If the database refuses
-// it, for example because it exceeds MySQL's max_allowed_packet, the job ends without a result, and its Error says why.
-func SetResult(ctx context.Context, result string) {
-	for _, output := range listOutputs(ctx) {
-		output.Result.Store(&result)
-	}
-}
-
-// listOutputs returns the output of the handler's run and that of a test, as far as ctx has them.
-func listOutputs(ctx context.Context) (outputs []*storehook.JobOutput) {
-	if r, ok := ctx.Value(runKey{}).(*run); ok {
-		outputs = append(outputs, &r.output)
-	}
-	if watched := storehook.FindJobOutput(ctx); watched != nil {
-		outputs = append(outputs, watched)
-	}
-	return outputs
 }
 
 // CompleteTx marks the job whose handler has ctx as succeeded, if tx commits. Call it last in a [rheo.InTx] handler, so

@@ -215,6 +215,8 @@ func (q *queue) asRecorded() jobtable.Queue {
 
 // refreshStream reads the stream, and makes sure that it records the queue.
 func (q *queue) refreshStream(ctx context.Context) (*jobtable.Stream, error) {
+	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
+	defer cancel()
 	err := q.pool.RecordQueue(ctx, q.stream.Name(), q.asRecorded())
 	// A process that only inserts jobs may lack the right. A worker then records the queue.
 	if err != nil && !errors.Is(err, rheo.ErrRefused) {

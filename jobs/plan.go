@@ -122,14 +122,9 @@ func (s *selection) planCancel(ctx context.Context, withScheduled bool) (*Plan, 
 			p.addRow(r)
 		}
 	}
-	p.rows = putWaitingFirst(p.rows)
+	waiting, others := splitRows(p.rows, (*jobtable.Row).IsUnpublished)
+	p.rows = slices.Concat(waiting, others) // or cancelling a batch's members would start its last job
 	return p, nil
-}
-
-// putWaitingFirst keeps the cancellation of a batch's members from starting its last job.
-func putWaitingFirst(rows []*jobtable.Row) []*jobtable.Row {
-	waiting, others := splitRows(rows, (*jobtable.Row).IsUnpublished)
-	return append(waiting, others...)
 }
 
 func splitRows(rows []*jobtable.Row, isChosen func(*jobtable.Row) bool) (chosen, others []*jobtable.Row) {
@@ -156,6 +151,8 @@ func (s *selection) planRetry(ctx context.Context) (*Plan, error) {
 			p.addRow(r)
 		}
 	}
+	unpublished, others := splitRows(p.rows, (*jobtable.Row).IsUnpublished)
+	p.rows = slices.Concat(others, unpublished) // or a last job would start before its members have been retried
 	return p, nil
 }
 

@@ -31,18 +31,17 @@ func (p *Plan) retryRows(ctx context.Context, planned []*jobtable.Row, outcome *
 	rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return !r.IsFinished() || r.IsErased || r.Version != versions[r.ID] })
 	outcome.skip(changedMeanwhile, len(planned)-len(rows))
 	unpublished, rows := splitRows(rows, (*jobtable.Row).IsUnpublished)
-	waiting, _, err := jobtable.RequeueAll(ctx, unpublished, func(r *jobtable.Row) bool { return r.Repeat(0, 0) })
-	outcome.Changed += len(waiting)
-	if err != nil {
-		return err
-	}
-	outcome.skip(changedMeanwhile, len(unpublished)-len(waiting))
 	for group, ofGroup := range p.splitByGroup(rows) {
 		if err := p.retryInGroup(ctx, group, ofGroup, outcome); err != nil {
 			return err
 		}
 	}
-	return nil
+	waiting, _, err := jobtable.RequeueAll(ctx, unpublished, func(r *jobtable.Row) bool { return r.Repeat(0, 0) })
+	outcome.Changed += len(waiting)
+	if err == nil {
+		outcome.skip(changedMeanwhile, len(unpublished)-len(waiting))
+	}
+	return err
 }
 
 func (p *Plan) retryInGroup(ctx context.Context, group *rheo.Group, rows []*jobtable.Row, outcome *Outcome) error {

@@ -76,6 +76,7 @@ func (j *runningJobs) awaitSave(ctx context.Context, id string) {
 	select {
 	case <-earlier.ended:
 	case <-ctx.Done():
+	case <-time.After(maxCallTime):
 	}
 }
 

@@ -10,8 +10,7 @@ import (
 )
 
 const (
-	// maxCallTime ends a call to a server that has vanished without closing the connection.
-	maxCallTime = 30 * time.Second
+	maxCallTime = jobtable.MaxCallTime
 	// saveGrace is how long a run keeps trying to save after a shutdown, a timeout or the loss of its lease.
 	saveGrace = 5 * time.Second
 )
@@ -22,8 +21,8 @@ var saveBackoff = timing.Backoff{Min: 20 * time.Millisecond, Max: 500 * time.Mil
 func (r *run) completeOutcome(o *jobtable.Outcome) {
 	o.Version = r.row.Version
 	o.Duration = time.Since(r.began)
-	o.Result = r.output.Result.Load()
-	o.Progress = r.output.Progress.Load()
+	o.Result = r.result.Load()
+	o.Progress = r.progress.Load()
 }
 
 // saveUntilEnd saves the run's outcome, and returns the status that the job has afterwards. It keeps trying for as
@@ -34,15 +33,15 @@ func (r *run) completeOutcome(o *jobtable.Outcome) {
 func (r *run) saveUntilEnd(ctx context.Context, o *jobtable.Outcome) (Status, error) {
 	const maxRefusals = 3
 	defer pauseTimeout(r.delivery)()
+	r.completeOutcome(o)
+	if ctx.Err() == nil && r.saveWithOthers(ctx, o) {
+		return Status(o.Status), nil
+	}
+
 	saving, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(saveGrace, cancel) })
 	defer stop()
-
-	r.completeOutcome(o)
-	if r.saveWithOthers(saving, o) {
-		return Status(o.Status), nil
-	}
 	refusals := 0
 	isWritable := false
 	for failures := 1; ; failures++ {
@@ -71,8 +70,6 @@ func hasResult(o *jobtable.Outcome) bool { return o.Result != nil && *o.Result !
 
 // saveWithOthers reports whether the outcome is known to be saved, which it is unless something has happened to the row.
 func (r *run) saveWithOthers(ctx context.Context, o *jobtable.Outcome) bool {
-	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
-	defer cancel()
 	row := *r.row
 	if row.IsCancelRequested || !row.End(o) {
 		return false

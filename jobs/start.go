@@ -35,8 +35,6 @@ type starter struct {
 // startJob marks the delivery's job as running, and returns its row.
 func (q *queue) startJob(ctx context.Context, d *rheo.Delivery) (row *jobtable.Row, err error) {
 	defer pauseTimeout(d)()
-	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
-	defer cancel()
 	s := &starter{queue: q, delivery: d, event: (*match.Event)(&d.Event), owner: q.known.Load(), version: rand.Int64()}
 	if state, ok := ctx.Value(callKey{}).(*call); ok {
 		s.owner, err = state.consumer.findStream(ctx)
@@ -54,6 +52,8 @@ func (q *queue) startJob(ctx context.Context, d *rheo.Delivery) (row *jobtable.R
 			return row, err
 		}
 	}
+	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
+	defer cancel()
 	row, err = s.readAndStart(ctx)
 	if errors.Is(err, jobtable.ErrStreamChanged) { // for the next delivery, because this one may be from the deleted stream
 		_, _ = q.refreshStream(ctx)

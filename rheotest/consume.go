@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -296,7 +295,8 @@ var errExited = errors.New("the handler has ended its goroutine; in a handler, c
 // recordResults wraps handler to record the result of every call, even one that panics or exits its goroutine.
 func recordResults(handler rheo.Handler, config *rheo.GroupConfig, record func(Result)) rheo.Handler {
 	return func(ctx context.Context, d *rheo.Delivery) error {
-		ctx, output := storehook.WatchJobOutput(ctx)
+		output := new(jobOutput)
+		ctx = context.WithValue(ctx, jobOutputKey{}, output)
 		err := errExited
 		defer func() {
 			v := recover()
@@ -304,8 +304,8 @@ func recordResults(handler rheo.Handler, config *rheo.GroupConfig, record func(R
 				err = fmt.Errorf("handler panicked: %v", v)
 			}
 			result := newResult(ctx, d, err)
-			result.JobResult = *cmp.Or(output.Result.Load(), new(string))
-			result.JobProgress = *cmp.Or(output.Progress.Load(), new(string))
+			result.JobResult = *cmp.Or(output.result.Load(), new(string))
+			result.JobProgress = *cmp.Or(output.progress.Load(), new(string))
 			result.Panicked = result.Panicked || v != nil
 			result.IsLastAttempt = config.MaxAttempts > 0 && d.Attempt >= config.MaxAttempts
 			if config.StrictOrder && result.Outcome == store.Reject && result.Interruption != GivenUp {

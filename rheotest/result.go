@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -148,3 +149,12 @@ func newResult(ctx context.Context, d *rheo.Delivery, err error) Result {
 	}
 	return result
 }
+
+// jobOutput receives what a handler passes to jobs.SetResult and jobs.SetProgress, which find it in the context.
+type jobOutput struct{ result, progress atomic.Pointer[string] }
+
+// jobOutputKey is an alias, so that it equals the key that package jobs declares.
+type jobOutputKey = struct{ RheoJobOutput bool }
+
+func (o *jobOutput) SetResult(result string)     { o.result.Store(&result) }
+func (o *jobOutput) SetProgress(progress string) { o.progress.Store(&progress) }

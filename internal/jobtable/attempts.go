@@ -2,6 +2,7 @@ package jobtable
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"time"
 )
@@ -27,6 +28,9 @@ type Attempt struct {
 
 // Attempts returns the job's latest attempts, oldest first.
 func (r *Row) Attempts() (attempts []Attempt) {
+	if r.decodedAttempts != nil {
+		return slices.Clone(r.decodedAttempts)
+	}
 	if r.attempts != "" {
 		_ = json.Unmarshal([]byte(r.attempts), &attempts) // a damaged history must not stop the job
 	}
@@ -34,21 +38,24 @@ func (r *Row) Attempts() (attempts []Attempt) {
 }
 
 func (r *Row) setAttempts(attempts []Attempt) {
+	r.decodedAttempts = attempts[max(0, len(attempts)-maxAttempts):]
 	if len(attempts) == 0 {
 		r.attempts = ""
 		return
 	}
-	encoded, _ := json.Marshal(attempts[max(0, len(attempts)-maxAttempts):]) // strings and numbers can always be encoded
+	encoded, _ := json.Marshal(r.decodedAttempts) // strings and numbers can always be encoded
 	r.attempts = string(encoded)
 }
 
 // attemptsValue returns the column's value, which is private only if it has to be, because that is slower on MySQL.
 func (r *Row) attemptsValue() any {
-	if strings.Contains(r.attempts, `"error":`) {
+	if r.hasPrivateAttempts() {
 		return Private(r.attempts)
 	}
 	return r.attempts
 }
+
+func (r *Row) hasPrivateAttempts() bool { return strings.Contains(r.attempts, `"error":`) }
 
 func (r *Row) beginAttempt(number int, process string) {
 	attempts := r.Attempts()
@@ -57,7 +64,9 @@ func (r *Row) beginAttempt(number int, process string) {
 		attempts[last].IsPaused = false
 		attempts[last].Process = process
 	} else {
-		r.Progress = new(string)
+		if last >= 0 { // the previous attempt may have left one
+			r.Progress = new(string)
+		}
 		attempts = append(attempts, Attempt{Number: number, StartedAt: time.Now().UnixMicro(), Process: process})
 	}
 	r.setAttempts(attempts)

@@ -151,6 +151,8 @@ func (t *Table) HasStoppingTwin(ctx context.Context, r *Row) (bool, error) {
 	if !r.IsUnique {
 		return false, nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, MaxCallTime)
+	defer cancel()
 	jobs, err := t.ListStopping(ctx)
 	key := r.wantedKey()
 	return slices.ContainsFunc(jobs, func(s Stopping) bool { return s.Key == key }), err

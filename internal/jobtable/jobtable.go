@@ -17,7 +17,11 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 )
+
+// MaxCallTime ends a call to a server that has vanished without closing the connection.
+const MaxCallTime = 30 * time.Second
 
 // Keeper is the optional interface of a store that can run a job table's statements.
 type Keeper interface {
@@ -42,7 +46,8 @@ type Conn interface {
 // transactions after a deadlock.
 type Pool interface {
 	Conn
-	// Share passes the write to [WriteAll] together with those of other callers (group commit).
+	// Share passes the write to [WriteAll] together with those of other callers (group commit). The statement has its
+	// own timeout, so ctx needs none.
 	Share(ctx context.Context, w *Write) error
 	// RunLocking calls work in a READ COMMITTED transaction that may have to wait for a lock.
 	RunLocking(ctx context.Context, work func(context.Context, Tx) error) error
@@ -91,7 +96,7 @@ type Layout struct {
 // elsewhere.
 type Statement struct {
 	Text string
-	// Args are strings, numbers, booleans and nil. On MySQL, a string may be a [Private].
+	// Args are strings, numbers, booleans and nil, or slices of them in PostgreSQL's pool. On MySQL, a string may be a [Private].
 	Args []any
 	// Read receives the rows of a query, and is called again if the statement is repeated. It is nil for a statement
 	// without rows.

@@ -8,7 +8,6 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -59,7 +58,8 @@ type Row struct {
 	Status            string
 	Attempt           int
 	Error             string
-	attempts          string // JSON
+	attempts          string    // JSON
+	decodedAttempts   []Attempt // nil unless this process has set them
 	IsUnique          bool
 	IsCancelRequested bool // and the job's event has yet to be skipped
 	IsErased          bool
@@ -263,11 +263,11 @@ func NewEventID(stream string, now time.Time) string {
 	return JobID(stream, id)
 }
 
-var insertedID = regexp.MustCompile(`^[0-9a-f]{13}[A-Z2-7]{13}$`)
-
 // IsInserted reports whether the ID of an event or a job comes from [NewEventID].
 func IsInserted(stream, id string) bool {
-	return insertedID.MatchString(strings.TrimPrefix(id, stream+"/"))
+	const half = 13
+	id = strings.TrimPrefix(id, stream+"/")
+	return len(id) == 2*half && strings.Trim(id[:half], "0123456789abcdef") == "" && strings.Trim(id[half:], "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567") == ""
 }
 
 // cleanText removes the bytes that PostgreSQL refuses in a text column.

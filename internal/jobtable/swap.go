@@ -3,7 +3,6 @@ package jobtable
 import (
 	"context"
 	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -46,27 +45,67 @@ func (w *Write) Bytes() int {
 
 // listValues returns the arguments of the statement swap.
 func (w *Write) listValues() []any {
+	const columns = 23
+	list := make(valueList, 0, columns)
+	w.addValues(&list)
+	return list
+}
+
+func (w *Write) addValues(to valueSink) {
 	r := w.row
-	var result, progress, runAt any
-	isEncoded := false
-	if r.Result != nil {
-		isEncoded = *r.Result != cleanText(*r.Result)
-		result = Private(*r.Result)
+	to.addText(r.ID)
+	to.addText(r.StreamID)
+	to.addText(r.Group)
+	to.addNumber(w.old.revision)
+	to.addText(w.old.Status)
+	to.addNumber(r.revision)
+	to.addNumber(r.Version)
+	to.addText(r.Status)
+	to.addNumber(int64(r.Attempt))
+	to.addPrivate(r.Error)
+	if r.hasPrivateAttempts() {
+		to.addPrivate(r.attempts)
+	} else {
+		to.addText(r.attempts)
 	}
-	if isEncoded {
-		result = Private(base64.StdEncoding.EncodeToString([]byte(*r.Result)))
+	result, isEncoded := encodeResult(r.Result)
+	addOptional(to, result)
+	to.addFlag(isEncoded)
+	if r.UniqueKey != "" {
+		to.addText(r.UniqueKey)
+	} else {
+		to.addNull()
 	}
-	if r.Progress != nil {
-		progress = Private(*r.Progress)
-	}
+	to.addText(r.stoppingKey)
+	to.addFlag(r.IsCancelRequested)
+	to.addFlag(r.IsErased)
+	to.addNumber(int64(r.Partition))
+	to.addNumber(r.Sequence)
+	to.addNumber(r.eventTime)
 	if r.RunAt != w.old.RunAt {
-		runAt = r.RunAt
+		to.addNumber(r.RunAt)
+	} else {
+		to.addNull()
 	}
-	return []any{
-		r.ID, r.StreamID, r.Group, w.old.revision, w.old.Status, r.revision, r.Version, r.Status, r.Attempt, Private(r.Error), r.attemptsValue(),
-		result, isEncoded, nullIfEmpty(r.UniqueKey), r.stoppingKey, r.IsCancelRequested, r.IsErased, r.Partition, r.Sequence, r.eventTime,
-		runAt, r.UpdatedAt, progress,
+	to.addNumber(r.UpdatedAt)
+	addOptional(to, r.Progress)
+}
+
+func addOptional(to valueSink, private *string) {
+	if private == nil {
+		to.addNull()
+		return
 	}
+	to.addPrivate(*private)
+}
+
+// encodeResult uses Base64 for a result that isn't text.
+func encodeResult(result *string) (stored *string, isEncoded bool) {
+	if result == nil || *result == cleanText(*result) {
+		return result, false
+	}
+	encoded := base64.StdEncoding.EncodeToString([]byte(*result))
+	return &encoded, true
 }
 
 // WriteAll makes the writes in one transaction, and skips those whose rows have changed or are locked.
@@ -144,6 +183,14 @@ func (p *writePart) listStatements(swap string) (statements []Statement) {
 		name = "add"
 		separator = ", "
 	}
+	if t.dialect == Postgres && name == "swap" {
+		arrays := valueArrays{rows: len(p.writes)}
+		for i, w := range p.writes {
+			arrays.beginRow(i)
+			w.addValues(&arrays)
+		}
+		return []Statement{readInto(t.newStatement(name, arrays.listArgs()...), &p.revisions, scanValue[int64])}
+	}
 	rows := make([][]any, len(p.writes))
 	for i, w := range p.writes {
 		if p.isAdd {
@@ -153,9 +200,6 @@ func (p *writePart) listStatements(swap string) (statements []Statement) {
 		}
 	}
 	switch {
-	case t.dialect == Postgres && !p.isAdd:
-		encoded, _ := json.Marshal(rows) // strings and numbers can always be encoded
-		return []Statement{readInto(t.newStatement(name, string(encoded)), &p.revisions, scanValue[int64])}
 	case t.dialect == MySQL && name != "swap_in_tx":
 		for some := range slices.Chunk(rows, ListSize) {
 			statements = append(statements, t.newMultiRow(name, separator, some))

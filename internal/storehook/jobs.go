@@ -12,7 +12,7 @@ import (
 )
 
 // JobFuncs is like [Funcs], for what only package jobs needs.
-type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, StreamInfo, DrainResult, Health any] struct {
+type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, StreamInfo, DrainResult, Health, Policy, Handler any] struct {
 	// Describe returns the client's logger and process name.
 	Describe func(c *Client) (logger *slog.Logger, process string)
 	// DescribeStream leaves out what only a new row needs.
@@ -49,6 +49,8 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, Stre
 	// HoldsLease asks the store whether this process has the event in flight.
 	HoldsLease func(g *Group, ctx context.Context, e *Event) (bool, error)
 
+	// ApplyPolicy is rheo.TypeHandler.With for a payload that has been decoded.
+	ApplyPolicy func(p *Policy, handler Handler) Handler
 	// IsStrict reports whether the delivery's group has StrictOrder.
 	IsStrict func(d *Delivery) bool
 	// IsAckedTx reports whether rheo.AckTx has accepted the delivery.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"runtime"
 	"sync"
-	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
 )
@@ -46,6 +45,10 @@ type combinedCall[C any] struct {
 	size Size
 	done chan struct{} // closed once err is set
 	err  error
+
+	// Combiner.mu guards these.
+	hasLeft bool
+	onLeave func() // nil until the call runs
 }
 
 // Do runs one append. If ctx is cancelled first, Do returns an error and finished is false. The append may then
@@ -107,7 +110,7 @@ func (c *Combiner[C]) takeWaiting() []*combinedCall[C] {
 }
 
 func (c *Combiner[C]) runTogether(calls []*combinedCall[C]) {
-	ctx, stop := untilAllLeave(calls)
+	ctx, stop := c.untilAllLeave(calls)
 	all := make([]C, len(calls))
 	for i := range calls {
 		all[i] = calls[i].call
@@ -132,24 +135,25 @@ func isRefusal(err error) bool {
 	return errors.Is(err, rheo.ErrRefused) || errors.Is(err, rheo.ErrInvalid) || errors.Is(err, rheo.ErrConflict)
 }
 
-func untilAllLeave[C any](calls []*combinedCall[C]) (ctx context.Context, stop func()) {
+// untilAllLeave returns a context that is cancelled once no caller is waiting for the result.
+func (c *Combiner[C]) untilAllLeave(calls []*combinedCall[C]) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(calls[0].ctx))
-	var left atomic.Int64
-	left.Store(int64(len(calls)))
-	stops := make([]func() bool, len(calls))
-	for i, call := range calls {
-		stops[i] = context.AfterFunc(call.ctx, func() {
-			if left.Add(-1) == 0 {
-				cancel()
-			}
-		})
-	}
-	return ctx, func() {
-		for _, stop := range stops {
-			stop()
+	left := len(calls)
+	leave := func() {
+		left--
+		if left == 0 {
+			cancel()
 		}
-		cancel()
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, call := range calls {
+		call.onLeave = leave
+		if call.hasLeft {
+			leave()
+		}
+	}
+	return ctx, cancel
 }
 
 // wait withdraws a call that is still queued when its context is cancelled. If the call is already running by then, its
@@ -172,6 +176,10 @@ func (c *Combiner[C]) wait(call *combinedCall[C]) (finished bool, err error) {
 			c.waiting = append(c.waiting[:i:i], c.waiting[i+1:]...)
 			return false, call.ctx.Err()
 		}
+	}
+	call.hasLeft = true
+	if call.onLeave != nil {
+		call.onLeave()
 	}
 	return false, fmt.Errorf("%w: the context ended during the append: %w", rheo.ErrAmbiguous, call.ctx.Err())
 }

@@ -138,7 +138,11 @@ func NewJobPool(life *Lifetime, layout JobLayout, run RunJobsFunc, runTx RunJobT
 		return p.quick.use(ctx, func() error { return run(ctx, access, statements...) })
 	}
 	p.combiner.Life = life
-	p.combiner.Run = func(ctx context.Context, writes []*jobtable.Write) error { return jobtable.WriteAll(ctx, p, writes) }
+	p.combiner.Run = func(ctx context.Context, writes []*jobtable.Write) error {
+		ctx, cancel := context.WithTimeout(ctx, jobtable.MaxCallTime)
+		defer cancel()
+		return jobtable.WriteAll(ctx, p, writes)
+	}
 	return p
 }
 

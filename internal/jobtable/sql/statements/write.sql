@@ -80,26 +80,32 @@ WHERE id = $1 AND revision = $4 AND status = $5 AND stream_id = $2 AND consumer_
 -- name: swap_in_tx_sqlite
 {:swap}
 
--- name: swaps_postgres
--- $1 is a JSON array of the rows' values. The condition on revision is always true, and makes the planner expect one
--- row, so that it uses the primary key even if the table was empty when it last looked.
-SELECT v->>0 AS id, v->>1 AS stream_id, v->>2 AS consumer_group, (v->3)::bigint AS old_revision, v->>4 AS old_status,
-    (v->5)::bigint AS revision, (v->6)::bigint AS version, v->>7 AS status, (v->8)::integer AS attempt, v->>9 AS error,
-    v->>10 AS attempts, v->>11 AS result, (v->12)::boolean AS is_result_encoded, v->>13 AS unique_key, v->>14 AS stopping_key,
-    (v->15)::boolean AS cancel_requested, (v->16)::boolean AS is_erased, (v->17)::integer AS event_partition,
-    (v->18)::bigint AS event_sequence, (v->>19)::bigint AS event_time, (v->>20)::bigint AS run_at, (v->21)::bigint AS updated_at,
-    v->>22 AS progress
-FROM jsonb_array_elements($1::text::jsonb) v WHERE v->5 = v->5
-
 -- name: swap_postgres
--- Skips locked rows, so that no job waits for another's transaction.
+-- Takes an array for each column, and skips locked rows, so that no job waits for another's transaction. The condition on
+-- revision is always true, and makes the planner expect one row, so that it uses the primary key even if the table was
+-- empty when it last looked. The update finds each row again by its ctid, which isn't unique in a partitioned table.
 WITH locked AS MATERIALIZED (
-    SELECT u.* FROM ({:swaps}) u, LATERAL (SELECT FROM {table} j WHERE {:is_unchanged} FOR UPDATE SKIP LOCKED) unchanged
+    SELECT u.*, unchanged.location FROM (
+        SELECT unnest($1::text[]), unnest($2::text[]), unnest($3::text[]), unnest($4::bigint[]), unnest($5::text[]), unnest($6::bigint[]),
+            unnest($7::bigint[]), unnest($8::text[]), unnest($9::bigint[]), unnest($10::text[]), unnest($11::text[]), unnest($12::text[]),
+            unnest($13::boolean[]), unnest($14::text[]), unnest($15::text[]), unnest($16::boolean[]), unnest($17::boolean[]),
+            unnest($18::bigint[]), unnest($19::bigint[]), unnest($20::bigint[]), unnest($21::bigint[]), unnest($22::bigint[]), unnest($23::text[])
+    ) u ({:swap_columns}), LATERAL (SELECT j.ctid AS location FROM {table} j WHERE {:is_unchanged} FOR UPDATE SKIP LOCKED) unchanged
+    WHERE u.revision + 0 = u.revision
 )
-UPDATE {table} j SET {:assignments} FROM locked u WHERE j.id = u.id RETURNING j.revision
+UPDATE {table} j SET {:assignments} FROM locked u WHERE j.ctid = u.location AND j.id IS NOT DISTINCT FROM u.id RETURNING j.revision
+
+-- name: swap_columns
+id, stream_id, consumer_group, old_revision, old_status, revision, version, status, attempt, error, attempts, result, is_result_encoded,
+unique_key, stopping_key, cancel_requested, is_erased, event_partition, event_sequence, event_time, run_at, updated_at, progress
 
 -- name: swap_in_tx_postgres
-UPDATE {table} j SET {:assignments} FROM ({:swaps}) u WHERE {:is_unchanged} RETURNING j.revision
+-- The user's driver may have no arrays.
+UPDATE {table} j SET {:assignments} FROM (
+    SELECT $1::text, $2::text, $3::text, $4::bigint, $5::text, $6::bigint, $7::bigint, $8::text, $9::integer, $10::text, $11::text,
+        $12::text, $13::boolean, $14::text, $15::text, $16::boolean, $17::boolean, $18::integer, $19::bigint, $20::bigint, $21::bigint,
+        $22::bigint, $23::text
+) u ({:swap_columns}) WHERE {:is_unchanged}
 
 -- name: swap_mysql
 -- Skips locked rows, and also the start of a job whose key a transaction has locked. The limit makes the server

@@ -8,6 +8,27 @@ import (
 	"github.com/rheo-go/rheo/internal/jobtable"
 )
 
+// SetResult sets the Result of the job whose handler has ctx. It is saved when the handler returns, or by
+// [Table.CompleteTx], so call it before that. The result may be any bytes, and is stored whole. If the database refuses
+// it, for example because it exceeds MySQL's max_allowed_packet, the job ends without a result, and its Error says why.
+func SetResult(ctx context.Context, result string) {
+	if r, ok := ctx.Value(runKey{}).(*run); ok {
+		r.result.Store(&result)
+	}
+	if test, ok := ctx.Value(testOutputKey{}).(testOutput); ok {
+		test.SetResult(result)
+	}
+}
+
+// testOutput is what package rheotest puts into a handler's context.
+type testOutput interface {
+	SetResult(result string)
+	SetProgress(progress string)
+}
+
+// testOutputKey is an alias, so that it equals the key that package rheotest declares.
+type testOutputKey = struct{ RheoJobOutput bool }
+
 // SetProgress sets the Progress of the job whose handler has ctx, such as "40 of 200", which is cut to 1 KiB. Call it as
 // often as you like, because it only remembers the text. The latest one is saved in the background about once per second,
 // and when the handler returns. Each attempt starts without a progress.
@@ -15,8 +36,11 @@ import (
 // On SQLite, nothing can be saved while a transaction is writing, and that includes the handler's own.
 func SetProgress(ctx context.Context, progress string) {
 	progress = jobtable.FitProgress(progress)
-	for _, output := range listOutputs(ctx) {
-		output.Progress.Store(&progress)
+	if r, ok := ctx.Value(runKey{}).(*run); ok {
+		r.progress.Store(&progress)
+	}
+	if test, ok := ctx.Value(testOutputKey{}).(testOutput); ok {
+		test.SetProgress(progress)
 	}
 }
 
@@ -29,7 +53,7 @@ func (j *runningJobs) saveProgress(ctx context.Context) {
 	var runs []*run
 	var rows []*jobtable.Row
 	for _, r := range j.list() {
-		progress := r.output.Progress.Load()
+		progress := r.progress.Load()
 		if progress != nil && *progress != r.savedProgress && !r.isSaving.Load() {
 			row := *r.row
 			row.Progress = progress
