@@ -32,11 +32,23 @@ func (b *testbed) erase(filter rheo.Filter) int64 {
 // eraseOnlyEvents erases events while the table is out of reach.
 func (b *testbed) eraseOnlyEvents(filter rheo.Filter) {
 	b.t.Helper()
-	b.exec("ALTER TABLE rheo_jobs RENAME COLUMN attempts TO hidden")
+	b.renameColumn("attempts", "hidden")
 	erased, err := b.Stream().Erase(b.t.Context(), filter)
 	expectError(b.t, err, rheo.ErrRefused, "the events are erased, but")
 	expect(b.t, erased > 0, true)
-	b.exec("ALTER TABLE rheo_jobs RENAME COLUMN hidden TO attempts")
+	b.renameColumn("hidden", "attempts")
+}
+
+// renameColumn reads the table first, because SQLite would look for the column in the connection's cached schema.
+func (b *testbed) renameColumn(from, to string) {
+	b.t.Helper()
+	conn, err := b.db.Conn(b.t.Context())
+	must(b.t, err)
+	defer func() { must(b.t, conn.Close()) }()
+	var rows int
+	must(b.t, conn.QueryRowContext(b.t.Context(), "SELECT count(*) FROM rheo_jobs").Scan(&rows))
+	_, err = conn.ExecContext(b.t.Context(), "ALTER TABLE rheo_jobs RENAME COLUMN "+from+" TO "+to)
+	must(b.t, err)
 }
 
 // The jobs are delayed, so that only the table can tell which rows match.

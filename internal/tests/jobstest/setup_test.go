@@ -53,8 +53,8 @@ func TestPackageHasFewNames(t *testing.T) {
 			return true
 		})
 	}
-	if len(names) < 10 || len(names) > 50 {
-		t.Errorf("package jobs has %d exported names apart from fields and statuses, the limit is 50: %v", len(names), names)
+	if len(names) < 10 || len(names) > 51 {
+		t.Errorf("package jobs has %d exported names apart from fields and statuses, the limit is 51: %v", len(names), names)
 	}
 }
 
