@@ -23,6 +23,9 @@ import (
 func Compare(ctx context.Context, from, to rheo.Store, stream string, options *Options) (Result, error) {
 	c := newCopier(from, to, stream, options)
 	err := c.compareAll(ctx)
+	if err == nil {
+		c.result.WaitingJobs = c.from.warnOfWaitingJobs(ctx, &c.source, "copy")
+	}
 	return c.result, c.wrapError("compare the copy of", err)
 }
 

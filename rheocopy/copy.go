@@ -12,6 +12,10 @@
 // after the move. If the source has MaxAge or MaxEvents, a paused group whose name starts with rheo-copy- protects
 // its events from retention until Copy succeeds.
 //
+// A stream's jobs (package jobs) are copied as events, without their records. A job that is waiting for a batch has no
+// event yet, so let the batches finish first, and check [Result].WaitingJobs. Each priority class of a queue is a
+// separate stream, such as "mail:high", which needs its own copy.
+//
 // [Export] and [Import] write and read a stream as JSON Lines. The rheo copy, rheo export and rheo import commands
 // are built on this package.
 package rheocopy
@@ -61,6 +65,8 @@ type Result struct {
 	Scheduled   int64 `json:"scheduled"`
 	Groups      int64 `json:"groups"`
 	DeadLetters int64 `json:"dead_letters"`
+	// WaitingJobs is the number of jobs that were left out because they are waiting for a batch, and so have no event.
+	WaitingJobs int64 `json:"waiting_jobs,omitzero"`
 }
 
 // ErrSourceChanged means that the source was still in use during [Copy]. Stop your service, and call Copy again. It
@@ -87,6 +93,9 @@ func Copy(ctx context.Context, from, to rheo.Store, stream string, options *Opti
 	if err == nil {
 		err = c.copyAll(ctx)
 	}
+	if err == nil {
+		c.result.WaitingJobs = c.from.warnOfWaitingJobs(ctx, &c.source, "copy")
+	}
 	return c.result, c.wrapError("copy", markAmbiguous(err, c.mayHaveWritten))
 }
 
@@ -107,6 +116,9 @@ func Follow(ctx context.Context, from, to rheo.Store, stream string, options *Op
 	const interval = 250 * time.Millisecond
 	c := newCopier(from, to, stream, options)
 	err := c.open(ctx)
+	if err == nil { // warn while the service is still up and can finish the batches
+		c.from.warnOfWaitingJobs(ctx, &c.source, "copy")
+	}
 	for isUnavailable := false; err == nil; {
 		err = c.catchUp(ctx, isUnavailable)
 		if isTransient := errors.Is(err, rheo.ErrUnavailable) || errors.Is(err, rheo.ErrAmbiguous); isTransient && ctx.Err() == nil {

@@ -47,7 +47,8 @@ type ExportOptions struct {
 }
 
 // Export writes a stream as JSON Lines for [Import] to read. Most lines are events. The rest have a single field:
-// "scheduled" for a scheduled event, or "erased" for the ID of an erased one. Groups are not exported.
+// "scheduled" for a scheduled event, or "erased" for the ID of an erased one. Groups and the records of jobs are not
+// exported, and neither are jobs that are waiting for a batch.
 //
 // The export includes [rheo.Stream.KeptEvents]. If such an event's ID has since been reused, Export omits it and
 // logs a warning, because a stream could not import both events.
@@ -116,6 +117,7 @@ func (x *exporter) exportAll(ctx context.Context) error {
 		x.from.logger.WarnContext(ctx, "the export leaves out kept events that share an ID with another event; "+
 			"to see them, use rheo query --kept", "stream", x.from.name, "left_out", x.leftOut)
 	}
+	x.result.WaitingJobs = x.from.warnOfWaitingJobs(ctx, &now, "export")
 	return x.exportErased(ctx, &now)
 }
 
