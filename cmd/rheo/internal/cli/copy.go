@@ -30,7 +30,9 @@ progress in the stream rheo-copy-NAME of the target store. Until step 3 has
 succeeded, a paused group keeps retention from removing events from the source.
 
 Events get new sequence numbers, so saved positions are not valid in the new
-stream. If the stream has jobs, their records are not copied.`
+stream. If the stream has jobs, their records are not copied, and neither are
+jobs that are waiting for a batch, so let the batches finish first. Each
+priority class of a queue, such as mail:high, is a stream to copy separately.`
 
 type copyCommand struct {
 	app             *app
@@ -102,6 +104,7 @@ func (c *copyCommand) run(ctx context.Context, from *connection, stream string) 
 	if err != nil {
 		return err
 	}
+	c.app.noteWaitingJobs(stream, result.WaitingJobs)
 	return c.printResult(&copyResult{stream, cmp.Or(c.options.As, stream), !c.follow, result})
 }
 
@@ -134,13 +137,14 @@ func (c *copyCommand) showProgress(stream string) (stop func()) {
 
 func (c *copyCommand) printResult(r *copyResult) error {
 	counts := describeCounts(&r.Result)
+	except := exceptWaitingJobs(r.WaitingJobs)
 	switch {
 	case c.compare:
-		return c.app.printResult(r, "stream %s and its copy %s are equal: %s", r.Stream, r.Target, counts)
+		return c.app.printResult(r, "stream %s and its copy %s are equal%s: %s", r.Stream, r.Target, except, counts)
 	case c.follow:
 		return c.app.printResult(r, "copied %s to stream %s; to finish, run it without --follow", counts, r.Target)
 	}
-	if err := c.app.printResult(r, "copied %s to stream %s; the copy is complete", counts, r.Target); err != nil {
+	if err := c.app.printResult(r, "copied %s to stream %s; the copy is complete%s", counts, r.Target, except); err != nil {
 		return err
 	}
 	target := app{storeFlag: cmp.Or(c.to, c.app.storeFlag)}

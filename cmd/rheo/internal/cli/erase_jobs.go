@@ -13,9 +13,9 @@ import (
 // events. An error merely leaves the number unknown, so that a broken job table doesn't keep the events from being
 // erased.
 type jobErasure struct {
-	stream *rheo.Stream
-	ids    map[string]bool
-	err    error
+	streams []*rheo.Stream // a stream, and the priority classes that the erasure covers
+	ids     map[string]bool
+	err     error
 }
 
 // findJobs finds the jobs that match the filter, or whose events do.
@@ -27,8 +27,10 @@ func (e *jobErasure) findJobs(ctx context.Context, filter rheo.Filter) {
 		}
 	}
 	e.err = e.visitMatching(ctx, filter, add)
-	if e.err == nil {
-		e.err = visitJobsOfEvents(ctx, e.stream, filter, jobs.Filter{}, add)
+	for _, stream := range e.streams {
+		if e.err == nil {
+			e.err = visitJobsOfEvents(ctx, stream, filter, jobs.Filter{}, add)
+		}
 	}
 }
 
@@ -47,11 +49,14 @@ func (e *jobErasure) keepErased(ctx context.Context) {
 }
 
 func (e *jobErasure) visitMatching(ctx context.Context, filter rheo.Filter, visit func(*jobs.Record)) error {
-	for r, err := range jobs.NewAdmin(e.stream.Client()).Query(ctx, jobs.Filter{Filter: filter, Streams: []string{e.stream.Name()}}) {
+	names := listStreamNames(e.streams)
+	for r, err := range jobs.NewAdmin(e.streams[0].Client()).Query(ctx, jobs.Filter{Filter: filter, Streams: names}) {
 		if err != nil {
 			return err
 		}
-		visit(&r)
+		if slices.Contains(names, r.Stream) { // the query always includes the classes
+			visit(&r)
+		}
 	}
 	return nil
 }

@@ -18,7 +18,10 @@ const exportHelp = `Writes the events of a stream to FILE, or to standard output
 event is a line of JSON, and the file is compressed with gzip, whatever its
 name. Additional lines contain only the field "scheduled" with a scheduled
 event, or "erased" with the ID of an erased one. "rheo import" reads the file.
-If the stream has jobs, their records are not exported.
+
+If the stream has jobs, their records are not exported, and neither are jobs
+that are waiting for a batch. Each priority class of a queue, such as mail:high,
+is a stream to export separately.
 
 FILE changes only when the export is complete. It keeps its mode and owner, and
 a new one gets mode 0600. FILE may be a link or a named pipe.
@@ -52,6 +55,7 @@ func (a *app) newExportCommand() *cobra.Command {
 					a.explainNoMatch(ctx, c.Stream(args[0]), options.Filter)
 				}
 				if err == nil {
+					a.noteWaitingJobs(args[0], r.WaitingJobs)
 					a.noteJobsLeftBehind(ctx, c.Stream(args[0]), "export")
 				}
 				if err != nil || file == "-" {
@@ -60,7 +64,7 @@ func (a *app) newExportCommand() *cobra.Command {
 				if !isPlain && !strings.EqualFold(filepath.Ext(file), ".gz") {
 					a.printNote("%s has lines of JSON and is compressed with gzip, despite its name. For plain lines, add --plain.", file)
 				}
-				return a.printResult(exportResult{args[0], file, r.Events, r.Scheduled, r.Erased},
+				return a.printResult(exportResult{args[0], file, r.Events, r.Scheduled, r.Erased, r.WaitingJobs},
 					"exported %s of stream %s to %s", describeCounts(&r), args[0], file)
 			})
 		})
@@ -79,6 +83,8 @@ type exportResult struct {
 	Exported  int64  `json:"exported"`
 	Scheduled int64  `json:"scheduled,omitzero"`
 	Erased    int64  `json:"erased,omitzero"`
+	// WaitingJobs is the number of jobs that were left out.
+	WaitingJobs int64 `json:"waiting_jobs,omitzero"`
 }
 
 func (a *app) writeOutput(ctx context.Context, name string, compress bool, write func(io.Writer) error) error {

@@ -86,13 +86,13 @@ func (p *eventPrinter) printJob(r *jobs.Record) error {
 		return writeJSON(p.w, newJobLine(r))
 	}
 	const format = "%-20s  %-9s  %7s"
-	titles := eventRow{fmt.Sprintf(format, "DUE", "STATUS", "ATTEMPT"), "TYPE", "KEY", "ID", "RESULT OR ERROR"}
+	titles := eventRow{fmt.Sprintf(format, "DUE", "STATUS", "ATTEMPT"), "TYPE", "KEY", "ID", "PROGRESS, RESULT OR ERROR"}
 	first := fmt.Sprintf(format, formatTime(r.RunAt), formatText(string(r.Status)), strconv.Itoa(r.Attempt))
 	return p.printRow(titles, eventRow{first, r.Type, r.Key, r.ID, summarizeJob(r)})
 }
 
-// summarizeJob returns the last column of the list. A job that has succeeded keeps the error of an earlier attempt,
-// which would mislead here.
+// summarizeJob returns the last column of the list. A job that is running or has succeeded keeps the error of an earlier
+// attempt, which is older than its progress or result.
 func summarizeJob(r *jobs.Record) string {
 	switch {
 	case r.IsErased:
@@ -101,43 +101,49 @@ func summarizeJob(r *jobs.Record) string {
 		return "(asked to stop)"
 	case r.Status == jobs.Succeeded:
 		return describeResult(r.Result)
+	case r.Progress != "" && (r.Status == jobs.Running || r.Status == jobs.Queued):
+		return r.Progress
 	}
 	return wording.Headline(r.Error)
 }
 
-// noteUnlisted warns if a queue may have events that have no row yet. That is the case if more events are waiting than
-// jobs are unfinished. The count stops early, so that the list stays cheap.
+// noteUnlisted warns if a queue may have events that have no row yet. That is the case if it has more unfinished and
+// scheduled events than unfinished jobs with an event. The count stops early, so that the list stays cheap.
 func (a *app) noteUnlisted(ctx context.Context, c *connection, q queue) {
 	const (
 		mostCounted = 1000
 		rule        = "An appended or scheduled event is listed as a job only after its first delivery"
 	)
-	info, err := c.Stream(q.stream).Group(q.group).Info(ctx)
-	if err != nil {
-		a.printNote("%s, and group %s of stream %s cannot be checked for such events: %s", rule, q.group, q.stream, a.describeError(err))
-		return
+	var unfinished, scheduled int64
+	for _, stream := range q.listStreams() {
+		info, err := c.Stream(stream).Group(q.group).Info(ctx)
+		if err != nil {
+			a.printNote("%s, and group %s of stream %s cannot be checked for such events: %s", rule, q.group, stream, a.describeError(err))
+			return
+		}
+		unfinished += info.Unfinished
+		scheduled += countScheduled(ctx, c.Stream(stream))
 	}
-	scheduled := countScheduled(ctx, c.Stream(q.stream))
-	waiting := info.Unfinished + scheduled
-	if waiting == 0 {
+	total := unfinished + scheduled
+	if total == 0 {
 		return
 	}
 	if !q.sharesStream { // otherwise the count would include another group's jobs
-		unfinished := jobs.Filter{Streams: []string{q.stream}, Statuses: unfinishedStatuses}
-		counts, err := jobs.NewAdmin(c.Client).Count(ctx, unfinished, int(min(waiting, mostCounted)))
-		if err == nil && int64(sumCounts(counts)) >= waiting {
+		withEvents := jobs.Filter{Streams: []string{q.stream}, Statuses: []jobs.Status{jobs.Queued, jobs.Running, jobs.Retrying}}
+		counts, err := jobs.NewAdmin(c.Client).Count(ctx, withEvents, int(min(total, mostCounted)))
+		if err == nil && int64(sumCounts(counts)) >= total {
 			return
 		}
 	}
 	var events []string
-	if info.Unfinished > 0 {
-		events = append(events, countOf(info.Unfinished, "unfinished event"))
+	if unfinished > 0 {
+		events = append(events, countOf(unfinished, "unfinished event"))
 	}
 	if scheduled > 0 {
 		events = append(events, countOf(scheduled, "scheduled event"))
 	}
-	a.printNote(`The list may be incomplete, because group %s of stream %s has %s. %s. Until then, find it with "rheo query" or "rheo scheduled".`,
-		q.group, q.stream, joinWithAnd(events), rule)
+	a.printNote(`The list may be incomplete, because group %s of %s has %s. %s. Until then, find it with "rheo query" or "rheo scheduled".`,
+		q.group, nameStreams(q.listStreams()), joinWithAnd(events), rule)
 }
 
 func sumCounts[K comparable](counts map[K]int) (sum int) {

@@ -30,11 +30,17 @@ includes the jobs that have succeeded or were cancelled. An erased job cannot
 run again, and a job that is not due yet waits for its time. If retention has
 removed a job's event, it is appended again, so other groups get it again too.
 
+A job that was cancelled while it was waiting for a batch waits for it again.
+Retrying a member does not repeat a job that has already run after its batch.
+
 ` + jobChangeHelp
 
 const jobsCancelHelp = `Cancels unfinished jobs, and asks the handlers of running ones to stop. This
 includes appended and scheduled events that "rheo jobs" does not list yet. To
 run a cancelled job after all, use "rheo jobs retry".
+
+Cancelling a waiting job does not cancel the members of its batch. A cancelled
+member counts as finished, so the job that waits for it still runs.
 
 ` + jobChangeHelp
 
@@ -133,11 +139,7 @@ func (j *jobChange) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	var streams []string
-	for _, q := range queues {
-		streams = append(streams, q.stream)
-	}
-	streams = slices.Compact(streams)
+	streams := listQueueStreams(queues)
 	if err := refuseUnknownJobPaths(ctx, j.conn, streams, j.filter.Where); err != nil {
 		return err
 	}
@@ -151,6 +153,7 @@ func (j *jobChange) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	j.noteCancelledBatch(ctx, plan, named)
 	isOneJob := len(j.filter.IDs) == 1 && plan.Count == 1
 	switch {
 	case plan.Count == 0 && len(named) > 0:
@@ -158,11 +161,27 @@ func (j *jobChange) run(ctx context.Context, args []string) error {
 	case plan.Count == 0:
 		j.app.printNote("No %s job matches.", j.targets)
 	case !isOneJob:
-		if err := j.confirmPlan(ctx, plan); err != nil {
+		if err := j.confirmPlan(ctx, plan, j.describeScope(streams, named)); err != nil {
 			return err
 		}
 	}
 	return j.applyPlan(ctx, plan, j.explainNamed(named, false))
+}
+
+// describeScope names the streams in which the plan has looked for jobs. streams has those of the selected queues.
+func (j *jobChange) describeScope(streams []string, named []jobs.Record) string {
+	switch {
+	case len(j.filter.Streams) == 0:
+		return "all streams"
+	case len(named) == 0:
+		return nameStreams(streams)
+	}
+	var own []string
+	for i := range named {
+		own = append(own, named[i].Stream)
+	}
+	slices.Sort(own)
+	return nameStreams(slices.Compact(own))
 }
 
 // takeStream moves the first argument into the filter if it is a stream, and returns the others. A slash can't tell a
@@ -277,18 +296,12 @@ func (j *jobChange) explainNamed(named []jobs.Record, isPlanEmpty bool) (sentenc
 	return sentences
 }
 
-func (j *jobChange) confirmPlan(ctx context.Context, plan *jobs.Plan) error {
+func (j *jobChange) confirmPlan(ctx context.Context, plan *jobs.Plan, where string) error {
 	var counts []string
 	for _, status := range jobStatuses {
 		if n := plan.ByStatus[status]; n > 0 {
 			counts = append(counts, formatNumber(n)+" "+string(status))
 		}
-	}
-	where := "all streams"
-	if len(j.filter.Streams) == 1 {
-		where = "stream " + j.filter.Streams[0]
-	} else if len(j.filter.Streams) > 1 {
-		where = "streams " + joinWithAnd(j.filter.Streams)
 	}
 	j.app.printNote("Found %s in %s: %s.", countOf(plan.Count, j.targets+" job"), where, strings.Join(counts, ", "))
 	if j.confirmed {
@@ -322,10 +335,35 @@ func (j *jobChange) applyPlan(ctx context.Context, plan *jobs.Plan, left []strin
 	if plan.ByStatus[jobs.Running] > 0 && outcome.Changed > 0 {
 		j.app.printNote("A running job keeps that status until its handler has returned.")
 	}
+	mayWaitAgain := plan.ByStatus[jobs.Cancelled]+plan.ByStatus[jobs.Failed] > 0 && outcome.Changed > 0
+	if mayWaitAgain && j.hasWaitingJobs(ctx, j.filter) {
+		j.app.printNote("A job that has the status waiting runs once its batch has finished.")
+	}
 	if leftCount > 0 {
 		return fmt.Errorf("left %s unchanged\n%s", countOf(leftCount, "job"), strings.Join(left, "\n"))
 	}
 	return nil
+}
+
+// noteCancelledBatch explains what cancelling a part of a batch means, if the plan may have one. The plan doesn't say
+// which of its jobs are members, so unless the user has named them, it is enough that any job is waiting.
+func (j *jobChange) noteCancelledBatch(ctx context.Context, plan *jobs.Plan, named []jobs.Record) {
+	waiting := plan.ByStatus[jobs.Waiting]
+	if waiting > 0 {
+		j.app.printNote("Cancelling a waiting job does not cancel the members of its batch.")
+	}
+	others := plan.ByStatus[jobs.Queued] + plan.ByStatus[jobs.Running] + plan.ByStatus[jobs.Retrying]
+	mayHaveMembers := len(named) == 0 || slices.ContainsFunc(named, func(r jobs.Record) bool { return r.BatchID != "" })
+	if others > 0 && mayHaveMembers && j.hasWaitingJobs(ctx, jobs.Filter{}) {
+		j.app.printNote("A cancelled member of a batch counts as finished, so the job that waits for it still runs, unless you cancel that too.")
+	}
+}
+
+// hasWaitingJobs ignores the filter's statuses. It returns false on error, because it only decides whether to add a note.
+func (j *jobChange) hasWaitingJobs(ctx context.Context, filter jobs.Filter) bool {
+	filter.Statuses = []jobs.Status{jobs.Waiting}
+	counts, _ := j.admin.Count(ctx, filter, 1)
+	return counts[jobs.Waiting] > 0
 }
 
 // formatJobChange returns the command that retries or cancels one job, whatever the names of the store's streams.

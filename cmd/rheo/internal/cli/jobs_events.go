@@ -25,9 +25,9 @@ func runsJobs(ctx context.Context, group *rheo.Group) bool {
 	return err == nil && slices.ContainsFunc(info.JobTables, func(t rheo.JobTable) bool { return t.Group == group.Name() })
 }
 
-// visitJobsOfEvents calls visit for each job that is in scope and whose event is stored and matches the filter. The
-// same filter would select other jobs if we applied it to their rows, because rows outlive their events, and because a
-// job's time is when it was due.
+// visitJobsOfEvents calls visit for each job that is in scope and whose event is stored in the stream and matches the
+// filter. The same filter would select other jobs if we applied it to their rows, because rows outlive their events, and
+// because a job's time is when it was due.
 func visitJobsOfEvents(ctx context.Context, stream *rheo.Stream, filter rheo.Filter, scope jobs.Filter, visit func(*jobs.Record)) error {
 	type place struct {
 		partition int
@@ -43,6 +43,9 @@ func visitJobsOfEvents(ctx context.Context, stream *rheo.Stream, filter rheo.Fil
 		for r, err := range admin.Query(ctx, scope) {
 			if err != nil {
 				return err
+			}
+			if r.Stream != stream.Name() { // a priority class can have an event with the same ID
+				continue
 			}
 			at := places[r.EventID]
 			isUndelivered := r.Sequence == 0 && len(at) > 0
@@ -78,7 +81,7 @@ func findJobsByEventID(ctx context.Context, stream *rheo.Stream, ids []string, s
 	}
 	filter := jobs.Filter{Filter: rheo.Filter{IDs: ids}, Streams: []string{stream.Name()}, Statuses: statuses}
 	records, _ := rheo.Collect(jobs.NewAdmin(stream.Client()).Query(ctx, filter))
-	return slices.DeleteFunc(records, func(r jobs.Record) bool { return !slices.Contains(ids, r.EventID) })
+	return slices.DeleteFunc(records, func(r jobs.Record) bool { return r.Stream != stream.Name() || !slices.Contains(ids, r.EventID) })
 }
 
 // noteJobsLeftBehind is for the commands that carry a stream's events elsewhere. result is "copy" or "export".
@@ -87,4 +90,20 @@ func (a *app) noteJobsLeftBehind(ctx context.Context, stream *rheo.Stream, resul
 		a.printNote("Stream %s has jobs, and the %s leaves their records behind: their statuses, attempts and results. "+
 			"Without its record, a cancelled job runs if its event is delivered.", stream.Name(), result)
 	}
+	a.noteOtherClasses(ctx, stream, "This "+result+" does not include")
+}
+
+// noteWaitingJobs follows the warning in which package rheocopy has reported that it left out n waiting jobs.
+func (a *app) noteWaitingJobs(stream string, n int64) {
+	if n > 0 {
+		a.printNote("To list the waiting jobs:\n  %s", a.formatJobList(stream, "--status", string(jobs.Waiting)))
+	}
+}
+
+// exceptWaitingJobs completes a result such as "the copy is complete".
+func exceptWaitingJobs(n int64) string {
+	if n == 0 {
+		return ""
+	}
+	return ", except for " + countOf(n, "waiting job")
 }

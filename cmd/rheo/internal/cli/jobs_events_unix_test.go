@@ -169,7 +169,7 @@ func TestEraseCoversJobs(t *testing.T) {
 
 		s.refused(exitUsage, "erases 1 event of stream exports, and the data of 2 jobs", "erase", "exports", "--key", "ada")
 		contains(s.t, s.ok("erase", "exports", "--key", "ada", "--confirm"), "erased 1 event of stream exports, and the data of 2 jobs")
-		lacks(s.t, s.ok("jobs", "--json"), "ada")
+		lacks(s.t, s.ok("jobs", "--json"), `"ada"`, "ada@", "for ada") // an ID can contain these letters
 		s.refused(exitFailed, "it was erased", "jobs", "retry", ada)
 		contains(s.t, s.ok("erase", "exports", "--key", "ada", "--confirm"), "the data of 0 jobs")
 

@@ -21,10 +21,14 @@ query --help" explains the conditions, in which payload means the arguments.
 --id and --key use an index, whereas --type and --where read the jobs that the
 other flags have selected.
 
-STATUS is queued, running, retrying, succeeded, failed or cancelled.`
+STATUS is waiting, queued, running, retrying, succeeded, failed or cancelled. A
+waiting job starts when all members of its batch have finished.
+
+A queue's name, such as mail, also selects the jobs of its priority classes,
+mail:high and mail:low. The name of a class selects only that class.`
 
 var (
-	unfinishedStatuses = []jobs.Status{jobs.Queued, jobs.Running, jobs.Retrying}
+	unfinishedStatuses = []jobs.Status{jobs.Waiting, jobs.Queued, jobs.Running, jobs.Retrying}
 	jobStatuses        = slices.Concat(unfinishedStatuses, []jobs.Status{jobs.Succeeded, jobs.Failed, jobs.Cancelled})
 )
 
@@ -56,24 +60,20 @@ func (a *app) addJobFilter(cmd *cobra.Command, f *jobs.Filter) {
 
 	_ = cmd.RegisterFlagCompletionFunc("status", cobra.FixedCompletions(statuses, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("group", func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-		return a.completeQueues(cmd, args, func(q queue) string { return q.group })
+		return a.completeQueues(cmd, args, listQueueGroups)
 	})
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return a.completeQueues(cmd, nil, func(q queue) string { return q.stream })
+		return a.completeQueues(cmd, nil, listQueueStreams)
 	}
 }
 
-func (a *app) completeQueues(cmd *cobra.Command, streams []string, nameOf func(queue) string) ([]string, cobra.ShellCompDirective) {
-	return a.completeFromStore(cmd, func(ctx context.Context, c *connection) (names []string) {
+func (a *app) completeQueues(cmd *cobra.Command, streams []string, list func([]queue) []string) ([]string, cobra.ShellCompDirective) {
+	return a.completeFromStore(cmd, func(ctx context.Context, c *connection) []string {
 		queues, _ := findQueues(ctx, c, &jobs.Filter{Streams: streams})
-		for _, q := range queues {
-			names = append(names, nameOf(q))
-		}
-		slices.Sort(names)
-		return slices.Compact(names)
+		return list(queues)
 	})
 }
 
@@ -85,15 +85,37 @@ func hasJobFilter(cmd *cobra.Command) bool {
 type queue struct {
 	stream, group string
 	sharesStream  bool // another group also runs jobs of this stream
+	// classes has the streams of the queue's priority classes, each of which has a group of the same name.
+	classes []string
+}
+
+func (q *queue) listStreams() []string { return append([]string{q.stream}, q.classes...) }
+
+// listQueueStreams returns the streams of the queues and their classes, sorted.
+func listQueueStreams(queues []queue) (streams []string) {
+	for _, q := range queues {
+		streams = append(streams, q.listStreams()...)
+	}
+	slices.Sort(streams)
+	return slices.Compact(streams)
+}
+
+func listQueueGroups(queues []queue) (groups []string) {
+	for _, q := range queues {
+		groups = append(groups, q.group)
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
 }
 
 var errNoJobs = errors.New("this store has no jobs")
 
-const noJobsAdvice = `Jobs need PostgreSQL, MySQL or SQLite, and a program that calls jobs.New. ` +
+const noJobsAdvice = `Jobs need PostgreSQL, MySQL or SQLite, and a program that calls jobs.Open or jobs.New. ` +
 	`If an older version of Rheo created the job table, run "rheo migrate".`
 
-// findQueues returns the queues that have the filter's streams and group, and fails if there is none. Its errors don't
-// wrap [rheo.ErrNotFound], because withStore would advise the user to create the stream.
+// findQueues returns the queues that have the filter's streams and group, and fails if there is none. A priority class
+// counts as a queue only if the filter selects it without the queue's own stream. The errors don't wrap
+// [rheo.ErrNotFound], because withStore would advise the user to create the stream.
 func findQueues(ctx context.Context, c *connection, filter *jobs.Filter) ([]queue, error) {
 	streams, err := c.Streams(ctx)
 	if err != nil {
@@ -106,14 +128,14 @@ func findQueues(ctx context.Context, c *connection, filter *jobs.Filter) ([]queu
 	}
 	var queues []queue
 	var otherGroups []string
-	for i := range streams {
+	for i := range streams { // sorted by name, so a queue's stream precedes its classes
 		s := &streams[i]
-		if len(filter.Streams) > 0 && !slices.Contains(filter.Streams, s.Name) {
+		if len(filter.Streams) > 0 && !slices.Contains(filter.Streams, s.Name) && !slices.Contains(filter.Streams, queueOf(s)) {
 			continue
 		}
 		for _, table := range s.JobTables {
 			if filter.Group == "" || filter.Group == table.Group {
-				queues = append(queues, queue{s.Name, table.Group, len(s.JobTables) > 1})
+				queues = addQueue(queues, s, table)
 			} else if !slices.Contains(otherGroups, quoteWord(table.Group)) {
 				otherGroups = append(otherGroups, quoteWord(table.Group))
 			}
@@ -126,6 +148,18 @@ func findQueues(ctx context.Context, c *connection, filter *jobs.Filter) ([]queu
 		return nil, fmt.Errorf("no group %q runs these jobs%s", filter.Group, listNames(otherGroups))
 	}
 	return nil, withAdvice(errNoJobs, noJobsAdvice)
+}
+
+// addQueue adds a priority class to its queue if the list has that queue, and otherwise appends a new one.
+func addQueue(queues []queue, stream *rheo.StreamInfo, table rheo.JobTable) []queue {
+	sharesStream := len(stream.JobTables) > 1
+	i := slices.IndexFunc(queues, func(q queue) bool { return q.stream == table.ClassOf && q.group == table.Group })
+	if i < 0 {
+		return append(queues, queue{stream: stream.Name, group: table.Group, sharesStream: sharesStream})
+	}
+	queues[i].classes = append(queues[i].classes, stream.Name)
+	queues[i].sharesStream = queues[i].sharesStream || sharesStream
+	return queues
 }
 
 func checkHasJobs(streams []rheo.StreamInfo, name string) error {

@@ -17,9 +17,12 @@ import (
 	"github.com/rheo-go/rheo/jobs"
 )
 
-const jobsShowHelp = `Shows a job with its arguments, its metadata and its result. For each of its
+const jobsShowHelp = `Shows a job with its arguments, metadata, progress and result. For each of its
 last 25 attempts, it shows when the attempt began, how long it took, which
 process made it, and its error. "rheo jobs" lists the IDs.
+
+For the last job of a batch, it counts the members by status, and prints the
+command that lists them.
 
 --json has the exact texts, including the stack trace of a panic. A result that
 is not UTF-8 text is in the field result_base64 instead of result.`
@@ -34,7 +37,7 @@ func (a *app) newJobsShowCommand() *cobra.Command {
 		})
 	cmd.Long = jobsShowHelp
 	cmd.Example = "  rheo jobs show exports/0631f2a9c4d7eK3TQ7ZB2MX5RA"
-	return cmd
+	return a.addWatch(cmd)
 }
 
 func (a *app) showJob(ctx context.Context, c *connection, id string) error {
@@ -55,6 +58,13 @@ func (a *app) showJob(ctx context.Context, c *connection, id string) error {
 	}
 	if _, err := io.WriteString(a.stdout, formatJob(&r, a.width)); err != nil {
 		return outputError(err)
+	}
+	if r.BatchID != "" {
+		a.suggest("to see the last job of its batch", "jobs show", []string{r.BatchID})
+	}
+	if findBatch(&r) != nil {
+		members := quoteWord("metadata.rheo_batch = " + string(rheo.JSON(r.ID)))
+		a.printNote("to list the members of its batch:\n  %s", a.formatJobList(findQueueOf(ctx, c.Stream(r.Stream)), "--where", members))
 	}
 	switch {
 	case r.IsErased || r.IsCancelling:
@@ -84,11 +94,17 @@ func formatJob(r *jobs.Record, width int) string {
 	}
 	add("job", r.ID)
 	add("status", describeStatus(r))
+	add("progress", r.Progress)
+	add("batch", describeBatch(r))
 	add("stream", r.Stream)
 	add("group", r.Group)
 	add("type", r.Type)
 	add("key", r.Key)
-	add("first due", formatTime(r.RunAt))
+	if r.Batch != nil { // it isn't due until its batch has finished
+		add("inserted", formatTime(r.RunAt))
+	} else {
+		add("first due", formatTime(r.RunAt))
+	}
 	add("updated", formatTime(r.UpdatedAt))
 	add("arguments", r.Args)
 	if len(r.Metadata) > 0 {
@@ -109,6 +125,28 @@ func formatJob(r *jobs.Record, width int) string {
 		add("  error", wording.Headline(attempt.Error))
 	}
 	return p.text.String()
+}
+
+// findBatch returns the members of a batch's last job: as they are now if it has no event yet, and otherwise as they were
+// when the batch finished. It returns nil for any other job.
+func findBatch(r *jobs.Record) *jobs.Batch {
+	batch := jobs.BatchOf(rheo.Event{Metadata: r.Metadata})
+	if batch == (jobs.Batch{}) {
+		return r.Batch
+	}
+	return &batch
+}
+
+func describeBatch(r *jobs.Record) string {
+	b := findBatch(r)
+	if b == nil {
+		return ""
+	}
+	finished := fmt.Sprintf("%s succeeded, %s failed, %s cancelled", formatNumber(b.Succeeded), formatNumber(b.Failed), formatNumber(b.Cancelled))
+	if r.Batch == nil {
+		return "finished with " + finished
+	}
+	return formatNumber(b.Unfinished) + " unfinished, " + finished
 }
 
 // isAttemptError reports whether the job's error is shown with one of its attempts.
@@ -169,7 +207,7 @@ type jobLine struct {
 	IsErased     bool              `json:"erased,omitempty"`
 	RunAt        time.Time         `json:"run_at"`
 	UpdatedAt    time.Time         `json:"updated_at,omitzero"`
-	EventID      string            `json:"event_id"`
+	EventID      string            `json:"event_id"` // empty if the job has never had an event
 	Partition    int               `json:"partition"`
 	Sequence     int64             `json:"sequence"`
 	Args         json.RawMessage   `json:"args,omitempty"`
@@ -177,9 +215,19 @@ type jobLine struct {
 	Result       string            `json:"result,omitempty"`
 	// ResultBase64 replaces Result if that isn't UTF-8, because a JSON string would lose the other bytes.
 	ResultBase64 []byte        `json:"result_base64,omitempty"`
+	Progress     string        `json:"progress,omitempty"`
+	BatchID      string        `json:"batch_id,omitempty"`
+	Batch        *batchLine    `json:"batch,omitempty"`
 	Attempt      int           `json:"attempt"`
 	Error        string        `json:"error,omitempty"`
 	Attempts     []attemptLine `json:"attempts"`
+}
+
+type batchLine struct {
+	Succeeded  int `json:"succeeded"`
+	Failed     int `json:"failed"`
+	Cancelled  int `json:"cancelled"`
+	Unfinished int `json:"unfinished"`
 }
 
 type attemptLine struct {
@@ -196,7 +244,7 @@ func newJobLine(r *jobs.Record) *jobLine {
 		Status: r.Status, IsCancelling: r.IsCancelling, IsUnique: r.IsUnique, IsErased: r.IsErased,
 		RunAt: r.RunAt, UpdatedAt: r.UpdatedAt, EventID: r.EventID, Partition: r.Partition, Sequence: r.Sequence,
 		Args: json.RawMessage(r.Args), Metadata: r.Metadata, Attempt: r.Attempt, Error: r.Error,
-		Attempts: make([]attemptLine, len(r.Attempts)),
+		Progress: r.Progress, BatchID: r.BatchID, Batch: (*batchLine)(findBatch(r)), Attempts: make([]attemptLine, len(r.Attempts)),
 	}
 	if utf8.ValidString(r.Result) {
 		line.Result = r.Result

@@ -144,7 +144,7 @@ func TestJobMistakesChangeNothing(t *testing.T) {
 		{exitFailed, "did you mean exports?", []string{"exprots"}},
 		{exitFailed, `no group "w" runs these jobs, only workers`, []string{"--group", "w"}},
 		{exitFailed, `no job with the ID "exports/x"`, []string{"show", "exports/x"}},
-		{exitUsage, "must be queued, running", []string{"--status", "done"}},
+		{exitUsage, "must be waiting, queued, running", []string{"--status", "done"}},
 		{exitUsage, "say which jobs", []string{"cancel", "--confirm"}},
 		{exitUsage, "an argument is empty", []string{"cancel", "", "--key", "ada", "--confirm"}},
 		{exitUsage, "has no value", []string{"cancel", "exports", "--key", "", "--confirm"}},
@@ -276,7 +276,7 @@ func TestJobCompletion(t *testing.T) {
 		"jobs cancel":             "exports\nmail\n:4\n",
 		"jobs retry mail":         ":4\n",
 		"jobs retry mail --group": "senders\n:4\n",
-		"jobs --status":           "queued\nrunning\nretrying\nsucceeded\nfailed\ncancelled\n:4\n",
+		"jobs --status":           "waiting\nqueued\nrunning\nretrying\nsucceeded\nfailed\ncancelled\n:4\n",
 	} {
 		if got := s.ok(append(strings.Fields("__complete "+args), "")...); got != want {
 			t.Errorf("%s: %q, want %q", args, got, want)

@@ -18,12 +18,11 @@ const mostCounted = 1000
 
 // countSome returns a phrase such as "3 events have", or "" if nothing matches. It ignores errors, because a suggestion
 // is not worth failing for.
-func countSome(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) string {
+func countSome(ctx context.Context, streams []*rheo.Stream, filter rheo.Filter) string {
 	n := 0
-	for _, err := range findStored(ctx, stream, filter, mostCounted) {
-		if err == nil {
-			n++
-		}
+	for _, stream := range streams {
+		found, _ := countAll(findStored(ctx, stream, filter, mostCounted))
+		n = min(n+found, mostCounted)
 	}
 	switch n {
 	case 0:
@@ -39,6 +38,11 @@ func countSome(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) str
 // explainNoMatch tells the user if a filter matched nothing because of stray quotes, a mix-up of strings and numbers,
 // or a path that no event has.
 func (a *app) explainNoMatch(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) {
+	a.explainNoMatchIn(ctx, []*rheo.Stream{stream}, filter)
+}
+
+// explainNoMatchIn is like explainNoMatch for a command that has searched several streams.
+func (a *app) explainNoMatchIn(ctx context.Context, streams []*rheo.Stream, filter rheo.Filter) {
 	conditions := slices.Clone(filter.Where)
 	for field, values := range map[string][]string{"id": filter.IDs, "key": filter.Keys, "type": filter.Types} {
 		for _, value := range values {
@@ -48,12 +52,12 @@ func (a *app) explainNoMatch(ctx context.Context, stream *rheo.Stream, filter rh
 	for _, c := range conditions {
 		other, description := respellCondition(c)
 		if description != "" {
-			if count := countSome(ctx, stream, rheo.Filter{Where: []rheo.Condition{other}}); count != "" {
+			if count := countSome(ctx, streams, rheo.Filter{Where: []rheo.Condition{other}}); count != "" {
 				a.printNote("%s %s", count, description)
 				continue
 			}
 		}
-		if err := checkWherePath(ctx, stream, c); err != nil {
+		if err := checkWherePath(ctx, streams, c); err != nil {
 			a.printNote("%s%s", strings.ToUpper(err.Error()[:1]), err.Error()[1:])
 		}
 	}
@@ -114,22 +118,33 @@ func respellValue(value any, inPayload bool) any {
 	return value
 }
 
-// checkWherePath returns an error if the stream has events, but none contains the condition's payload path.
-func checkWherePath(ctx context.Context, stream *rheo.Stream, c rheo.Condition) error {
+// checkWherePath returns an error if the streams have events, but none contains the condition's payload path.
+func checkWherePath(ctx context.Context, streams []*rheo.Stream, c rheo.Condition) error {
 	var p path
 	if rest, ok := strings.CutPrefix(c.Field, "payload."); !ok || p.Set(rest) != nil {
 		return nil //nolint:nilerr // the call with the condition says what is wrong
 	}
-	found, err := rheo.Collect(findStored(ctx, stream, rheo.Filter{Where: []rheo.Condition{{Field: c.Field, Op: "exists"}}}, 1))
+	found, err := findFirst(ctx, streams, rheo.Filter{Where: []rheo.Condition{{Field: c.Field, Op: "exists"}}})
 	if err != nil || len(found) > 0 {
 		return err
 	}
-	found, err = rheo.Collect(findStored(ctx, stream, rheo.Filter{}, 1))
+	found, err = findFirst(ctx, streams, rheo.Filter{})
 	if len(found) == 0 {
 		return err
 	}
 	document, _ := decodeJSON(found[0].Payload)
 	return fmt.Errorf("no event has %s%s", c.Field, suggestPath(document, p, "the first payload"))
+}
+
+// findFirst returns at most one event.
+func findFirst(ctx context.Context, streams []*rheo.Stream, filter rheo.Filter) (found []rheo.Event, err error) {
+	for _, stream := range streams {
+		found, err = rheo.Collect(findStored(ctx, stream, filter, 1))
+		if err != nil || len(found) > 0 {
+			break
+		}
+	}
+	return found, err
 }
 
 // refuseUnknownPaths protects commands that change events, because != with a misspelled path would select every event.
@@ -138,7 +153,7 @@ func refuseUnknownPaths(ctx context.Context, stream *rheo.Stream, filter rheo.Fi
 		if c.Op != "!=" {
 			continue
 		}
-		if err := checkWherePath(ctx, stream, c); err != nil {
+		if err := checkWherePath(ctx, []*rheo.Stream{stream}, c); err != nil {
 			return fmt.Errorf("%w; nothing has changed", err)
 		}
 	}

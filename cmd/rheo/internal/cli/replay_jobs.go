@@ -15,7 +15,7 @@ import (
 //
 // That command can't simply repeat the replay's flags, because they would also select the jobs whose events retention
 // has removed, and the failed jobs that succeed thanks to the replay. It therefore lists the IDs. If there are many, it
-// uses the flags after all, provided that they select no other job, whatever its status.
+// uses the flags after all, provided that they select no other job, whatever its status or priority class.
 
 const finishedJobsRule = `A job that has succeeded or was cancelled does not run when its event is delivered again. To run it, use "rheo jobs retry".`
 
