@@ -71,8 +71,8 @@ type Options struct {
 	// ShowPayload transforms an event's payload for display, for example to mask personal data or decode Protobuf.
 	// The dashboard shows and searches only the result, which may be JSON or plain text. The function must not
 	// modify the event, and must be safe for concurrent use. It also receives each job's arguments as a payload, and
-	// likewise its result, which arrives as a JSON string unless it is JSON already. Keys, metadata and errors are not
-	// masked. Default: the stored payload.
+	// likewise its result and progress, which arrive as JSON strings unless they are JSON already. Keys, metadata and
+	// errors are not masked. Default: the stored payload.
 	ShowPayload func(e rheo.Event) []byte
 	// Command is the prefix of the commands that the dashboard suggests. Change it if people need a wrapper script or
 	// the --store flag. Default: "rheo".

@@ -15,8 +15,8 @@ import (
 	"github.com/rheo-go/rheo/jobs"
 )
 
-// A job's page shows its arguments, attempts and result. It is live only until the job has finished, because each update
-// reads the whole row, and a result can have megabytes.
+// A job's page shows its arguments, progress, attempts and result. It is live only until the job has finished, because
+// each update reads the whole row, and a result can have megabytes.
 
 type jobPage struct {
 	jobRow
@@ -26,8 +26,12 @@ type jobPage struct {
 	Attempts          []jobs.Attempt // the latest first
 	// EventURL is "" if the event is not in the log, or if the job has not recorded its position yet.
 	EventURL string
-	Actions  []offer
-	Command  string
+	// Members is set for the last job of a batch. It counts them as they are now if the job has no event yet, and
+	// otherwise as they were when the batch finished.
+	Members    *jobs.Batch
+	MembersURL string
+	Actions    []offer
+	Command    string
 }
 
 // shownBytes is the start of a job's arguments or result.
@@ -46,8 +50,8 @@ func (v *view) loadJob(ctx context.Context) (any, error) {
 	}
 	arguments := v.showArguments(&r).Payload
 	page := &jobPage{
-		jobRow: newJobRow(&r, arguments), Title: formatLine(cmp.Or(r.Type, "A job without a type")),
-		Arguments: showBytes(arguments, "arguments", r.ID), Output: showBytes(v.showResult(&r), "result", r.ID),
+		jobRow: v.newJobRow(&r, arguments), Title: formatLine(cmp.Or(r.Type, "A job without a type")),
+		Arguments: showBytes(arguments, "arguments", r.ID), Output: showBytes(v.showOutput(&r, "result", r.Result), "result", r.ID),
 		Pairs: listMetadata(r.Metadata), Attempts: slices.Clone(r.Attempts), Command: v.Command("jobs show", []string{r.ID}),
 	}
 	slices.Reverse(page.Attempts)
@@ -55,6 +59,10 @@ func (v *view) loadJob(ctx context.Context) (any, error) {
 	if !r.IsErased && v.Progress.findStream(r.Stream).mayHave(at) {
 		q := url.Values{"stream": {r.Stream}, "event": {at.String()}}
 		page.EventURL = "stream?" + q.Encode() + "#event"
+	}
+	page.Members = findBatch(&r)
+	if page.Members != nil {
+		page.MembersURL = v.searchMembers(&r).url("jobs")
 	}
 	// An ID also selects the jobs of other queues whose events have that ID.
 	one := &jobSearch{groupID: groupID{r.Stream, r.Group}, ID: r.ID}
@@ -68,13 +76,29 @@ func (v *view) loadJob(ctx context.Context) (any, error) {
 	return page, nil
 }
 
+func findBatch(r *jobs.Record) *jobs.Batch {
+	batch := jobs.BatchOf(eventOf(r))
+	if batch == (jobs.Batch{}) {
+		return r.Batch
+	}
+	return &batch
+}
+
+// searchMembers returns the search for the members of a job's batch, which can be in any of the queue's classes.
+func (v *view) searchMembers(last *jobs.Record) *jobSearch {
+	s := &jobSearch{search: search{Conditions: []condition{{"metadata.rheo_batch", "=", last.ID}}}}
+	stream := v.Progress.findStream(last.Stream)
+	if stream != nil && v.Progress.findStream(stream.queueName()) != nil {
+		s.Stream = stream.queueName()
+	}
+	return s
+}
+
 func (d *Dashboard) readJob(ctx context.Context, id string) (jobs.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	return d.admin.Get(ctx, id)
 }
-
-func (p *jobPage) IsFinished() bool { return slices.Contains(finishedStatuses, p.Status) }
 
 // IsRunning reports whether the attempt in row i of the list is still running.
 func (p *jobPage) IsRunning(i int) bool {
@@ -113,7 +137,7 @@ func (d *Dashboard) serveJobData(w http.ResponseWriter, r *http.Request) {
 	}
 	var data []byte
 	if q.Get("part") == "result" {
-		data = d.showResult(&job)
+		data = d.showOutput(&job, "result", job.Result)
 	} else {
 		data = d.showArguments(&job).Payload
 	}
@@ -142,22 +166,22 @@ func (d *Dashboard) showArguments(r *jobs.Record) rheo.Event {
 	return e
 }
 
-// showResult passes a result through Options.ShowPayload, because it often repeats the arguments. That function expects
-// JSON, so plain text goes in as a JSON string.
-func (d *Dashboard) showResult(r *jobs.Record) []byte {
-	result := []byte(r.Result)
-	if d.options.ShowPayload == nil || len(result) == 0 {
-		return result
+// showOutput passes a job's result or progress through Options.ShowPayload, because both often repeat the arguments. That
+// function expects JSON, so plain text goes in as a JSON string.
+func (d *Dashboard) showOutput(r *jobs.Record, name, output string) []byte {
+	data := []byte(output)
+	if d.options.ShowPayload == nil || len(data) == 0 {
+		return data
 	}
-	if !utf8.Valid(result) { // a JSON string can't hold it
-		return []byte("This result is hidden, because it is not text and therefore cannot be masked.")
+	if !utf8.Valid(data) { // a JSON string can't hold it
+		return []byte("This " + name + " is hidden, because it is not text and therefore cannot be masked.")
 	}
 	e := eventOf(r)
-	if jsonscan.Validate(result) == nil {
-		e.Payload = result
+	if jsonscan.Validate(data) == nil {
+		e.Payload = data
 		return d.showPayload(e)
 	}
-	e.Payload = rheo.JSON(r.Result)
+	e.Payload = rheo.JSON(output)
 	shown := d.showPayload(e)
 	if text, isString := jsonscan.String(shown); isString {
 		return []byte(text)

@@ -44,12 +44,15 @@ var retryJobs = jobAction{
 
 var cancelJobs = jobAction{
 	name: "cancel-jobs", command: "jobs cancel", verb: "Cancel", past: "cancelled",
-	explain:  "A job that is waiting will not run. A running job is asked to stop, and still succeeds if its handler finishes anyway.",
+	explain:  "A job that is not running is cancelled at once. A running job is asked to stop, and still succeeds if its handler finishes anyway.",
 	none:     "Only jobs that have not finished can be cancelled.",
 	statuses: unfinishedStatuses, isFinal: true, plan: (*jobs.Admin).PlanCancel,
 }
 
-const stillRunning = "A job that was running can still succeed, if its handler finishes anyway."
+const (
+	stillRunning = "A job that was running can still succeed, if its handler finishes anyway."
+	waitingAgain = "A job that has the status waiting runs once its batch has finished."
+)
 
 var jobActions = map[string]*jobAction{retryJobs.name: &retryJobs, cancelJobs.name: &cancelJobs}
 
@@ -125,11 +128,36 @@ func (v *view) confirmJobs(ctx context.Context, a *jobAction) (*jobActionPage, e
 	if a == &cancelJobs && s.ID == "" && plan.ByStatus[jobs.Queued] > 0 {
 		page.Texts[0] += " The count includes any appended or scheduled jobs that are not listed yet."
 	}
+	if a == &cancelJobs {
+		page.Texts = append(page.Texts, v.explainCancelledBatch(ctx, plan)...)
+	}
 	page.URL = s.url(a.name)
 	page.Counted = plan.Count
 	page.AsOf = asOf.UTC().Format(time.RFC3339Nano)
 	page.Command = v.jobCommand(a.command, &s)
 	return page, nil
+}
+
+// explainCancelledBatch returns the rules for cancelling a part of a batch, if the plan may have one. The plan doesn't say
+// which of its jobs are members, so it is enough that any job is waiting.
+func (v *view) explainCancelledBatch(ctx context.Context, plan *jobs.Plan) (sentences []string) {
+	waiting := plan.ByStatus[jobs.Waiting]
+	if waiting > 0 {
+		sentences = append(sentences, "Cancelling a waiting job does not cancel the members of its batch.")
+	}
+	if plan.Count > waiting && v.hasWaitingJobs(ctx, jobs.Filter{}) {
+		sentences = append(sentences, "A cancelled member of a batch counts as finished, so the job that waits for it still runs, unless you cancel that too.")
+	}
+	return sentences
+}
+
+// hasWaitingJobs ignores the filter's statuses. It returns false on error, because it only decides whether to add a hint.
+func (d *Dashboard) hasWaitingJobs(ctx context.Context, filter jobs.Filter) bool {
+	ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
+	defer cancel()
+	filter.Statuses = []jobs.Status{jobs.Waiting}
+	counts, _ := d.admin.Count(ctx, filter, 1)
+	return counts[jobs.Waiting] > 0
 }
 
 // describeStatuses returns a sentence such as "By status: 3 succeeded, 2 failed."
@@ -191,9 +219,14 @@ func (v *view) runJobAction(r *http.Request, a *jobAction) (jobReport, error) {
 	}
 	left := describeSkipped(outcome.Skipped, counted-plan.Count)
 	hasRunning := plan.ByStatus[jobs.Running] > 0 && outcome.Changed > 0
+	filter, _, _ := v.parseJobFilter(&s) // planJobs has checked it
+	hasWaiting := a == &retryJobs && outcome.Changed > 0 && v.hasWaitingJobs(r.Context(), filter)
 	if len(left) > 0 {
 		if hasRunning {
 			left = append(left, stillRunning)
+		}
+		if hasWaiting {
+			left = append(left, waitingAgain)
 		}
 		return jobReport{page: &jobActionPage{Title: a.describe(outcome.Changed), Texts: left, Back: s.returnURL(), Dismiss: "Continue"}}, nil
 	}
@@ -202,6 +235,9 @@ func (v *view) runJobAction(r *http.Request, a *jobAction) (jobReport, error) {
 	q.Set("jobs", strconv.Itoa(outcome.Changed))
 	if hasRunning {
 		q.Set("running", "yes")
+	}
+	if hasWaiting {
+		q.Set("waiting", "yes")
 	}
 	return jobReport{location: next + "?" + q.Encode()}, nil
 }
@@ -256,6 +292,9 @@ func (v *view) describeJobAction(a *jobAction) string {
 	}
 	if v.Query.Get("running") == "yes" {
 		return a.describe(n) + ". " + stillRunning
+	}
+	if v.Query.Get("waiting") == "yes" {
+		return a.describe(n) + ". " + waitingAgain
 	}
 	return a.describe(n) + "."
 }

@@ -30,6 +30,27 @@ func (s *streamProgress) jobGroups() (names []string) {
 	return slices.Compact(names)
 }
 
+// queueName returns the name of the queue's own stream, which is s itself unless s holds a priority class.
+func (s *streamProgress) queueName() string {
+	for _, table := range s.JobTables {
+		if table.ClassOf != "" {
+			return table.ClassOf
+		}
+	}
+	return s.Name
+}
+
+// listClasses returns the names of a queue's streams apart from its own. A filter for jobs includes them with the queue.
+func (p *progress) listClasses(queue string) (classes []string) {
+	for i := range p.Streams {
+		s := &p.Streams[i]
+		if s.Name != queue && s.queueName() == queue {
+			classes = append(classes, s.Name)
+		}
+	}
+	return classes
+}
+
 func describeUnreadJobs(err error) string {
 	return "The jobs could not be read: " + formatLine(describeError(err).Text)
 }
@@ -59,7 +80,7 @@ func (v *view) findJobsByText(ctx context.Context, text string) (found foundJobs
 		records = slices.Insert(records, 0, record)
 	}
 	for i := range records {
-		found.Rows = append(found.Rows, newJobRow(&records[i], v.showArguments(&records[i]).Payload))
+		found.Rows = append(found.Rows, v.newJobRow(&records[i], v.showArguments(&records[i]).Payload))
 	}
 	for _, err := range []error{idErr, keyErr} {
 		if err != nil && !errors.Is(err, rheo.ErrNotFound) && !errors.Is(err, rheo.ErrInvalid) {
@@ -76,7 +97,7 @@ type jobLink struct {
 }
 
 // findScheduledJobs returns the jobs that wait for these scheduled events, by the event's ID. A job that has a position
-// belongs to an earlier event with the same ID.
+// belongs to an earlier event with the same ID, and one in another stream to an event of a priority class.
 func (d *Dashboard) findScheduledJobs(ctx context.Context, stream string, eventIDs ...string) (map[string]jobLink, error) {
 	links := make(map[string]jobLink)
 	progress, _ := d.readProgress(ctx)
@@ -89,7 +110,7 @@ func (d *Dashboard) findScheduledJobs(ctx context.Context, stream string, eventI
 		if err != nil {
 			return links, err
 		}
-		if r.Sequence == 0 {
+		if r.Sequence == 0 && r.Stream == stream {
 			links[r.EventID] = jobLink{r.ID, r.Status}
 		}
 	}
@@ -120,6 +141,8 @@ func (d *Dashboard) viewScheduled(ctx context.Context, events []rheo.ScheduledEv
 type skippedJobs struct {
 	Text  string
 	Retry []offer
+	// ListURL replaces Retry for a queue with priority classes, where a retry would include the jobs of those too.
+	ListURL string
 }
 
 // describeSkippedJobs looks up the replay's events by ID, because its search compares their timestamps, whereas a search
@@ -133,9 +156,10 @@ func (v *view) describeSkippedJobs(ctx context.Context, id groupID, s *search, e
 	defer cancel()
 	retry := &jobSearch{search: *s, groupID: id, Status: string(jobs.Succeeded + "," + jobs.Cancelled)}
 	filter := jobs.Filter{Streams: []string{id.Stream}, Group: id.Group, Statuses: retry.statuses()}
+	classes := v.Progress.listClasses(id.Stream)
 	n := 0
 	for filter.IDs = range slices.Chunk(eventIDs, batch) {
-		counts, err := v.admin.Count(ctx, filter, 0)
+		count, err := v.countWithoutClasses(ctx, filter, classes)
 		if errors.Is(err, context.DeadlineExceeded) && n > 0 {
 			isMore = true
 			break
@@ -143,7 +167,7 @@ func (v *view) describeSkippedJobs(ctx context.Context, id groupID, s *search, e
 		if err != nil {
 			return skippedJobs{Text: "A replay does not run jobs that have succeeded or were cancelled. " + describeUnreadJobs(err)}
 		}
-		n += counts[jobs.Succeeded] + counts[jobs.Cancelled]
+		n += count
 	}
 	if n == 0 && !isMore {
 		return skipped
@@ -153,6 +177,27 @@ func (v *view) describeSkippedJobs(ctx context.Context, id groupID, s *search, e
 		amount = "at least " + amount
 	}
 	skipped.Text = "The replay will not run " + amount + ", because it skips jobs that have succeeded or were cancelled."
+	if len(classes) > 0 {
+		skipped.ListURL = retry.url("jobs")
+		return skipped
+	}
 	skipped.Retry = []offer{v.offerJobAction(&retryJobs, retry, "Run the finished jobs again")}
 	return skipped
+}
+
+// countWithoutClasses counts the matching jobs of a queue's own stream. Its classes can have events with the same IDs.
+func (d *Dashboard) countWithoutClasses(ctx context.Context, filter jobs.Filter, classes []string) (n int, err error) {
+	counts, err := d.admin.Count(ctx, filter, 0)
+	for _, count := range counts {
+		n += count
+	}
+	if err != nil || len(classes) == 0 {
+		return n, err
+	}
+	filter.Streams = classes
+	inClasses, err := d.countWithoutClasses(ctx, filter, nil)
+	if errors.Is(err, rheo.ErrNotFound) { // the classes don't have the filter's group
+		return n, nil
+	}
+	return max(n-inClasses, 0), err
 }

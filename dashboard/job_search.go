@@ -16,7 +16,7 @@ import (
 // jobs that the list shows and those that an action applies to.
 
 var (
-	unfinishedStatuses = []jobs.Status{jobs.Queued, jobs.Running, jobs.Retrying}
+	unfinishedStatuses = []jobs.Status{jobs.Waiting, jobs.Queued, jobs.Running, jobs.Retrying}
 	finishedStatuses   = []jobs.Status{jobs.Succeeded, jobs.Failed, jobs.Cancelled}
 	allStatuses        = slices.Concat(unfinishedStatuses, finishedStatuses)
 )

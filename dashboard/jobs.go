@@ -3,18 +3,21 @@ package dashboard
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/jobs"
 )
 
 // The Jobs page counts and lists the jobs of all queues. A table can hold millions of finished jobs, so every read here
-// has a limit. The page is not live, and shares no reads: it costs nothing while it is open, and a reload shows the
+// has a limit. The page is live, for the sake of the jobs' progress. Only its updates are shared, so a reload shows the
 // table as it is.
 
 const maxJobCount = 10_000
@@ -24,6 +27,7 @@ type jobsPage struct {
 	Search  jobSearch
 	Mistake string   // why the search is not valid
 	Streams []string // the choices for the queue
+	Classes []string // the priority classes that the chosen queue includes
 	Groups  []string // the choices for the group, if the queue has several
 	Fields  []string
 
@@ -32,6 +36,7 @@ type jobsPage struct {
 	CountsIgnore string
 	Backlogs     []queueBacklog
 	MoreBacklogs int64
+	unfinished   int64 // the number of unfinished events in the queues that the search covers
 
 	Rows []jobRow
 	// First and Next are the URLs of other pages of the list, or "".
@@ -55,7 +60,7 @@ type queueBacklog struct {
 	Waiting int64
 }
 
-// A jobRow has neither the arguments nor the result, so that a template can't show them unmasked.
+// A jobRow has neither the arguments nor the result, and its progress is masked, so that a template can't reveal them.
 type jobRow struct {
 	jobs.Record
 	Summary string // the start of the arguments
@@ -66,7 +71,7 @@ func (v *view) loadJobs(ctx context.Context) (any, error) {
 		return nil, v.StoreError
 	}
 	if !v.Progress.HasJobs() {
-		return nil, fmt.Errorf("%w: no stream has jobs; a stream gets them when your service calls jobs.New", rheo.ErrNotFound)
+		return nil, fmt.Errorf("%w: no stream has jobs; a stream gets them when your service calls jobs.Open or jobs.New", rheo.ErrNotFound)
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -83,6 +88,9 @@ func (v *view) loadJobs(ctx context.Context) (any, error) {
 	}
 	page.Command = v.jobCommand("jobs", &page.Search)
 	v.offerOnMatches(page)
+	if len(page.Backlogs) > 0 && v.isBacklogListed(ctx, page) {
+		page.Backlogs = nil
+	}
 	return page, v.countJobs(ctx, page)
 }
 
@@ -107,14 +115,20 @@ func (p *jobsPage) listQueues(progress *progress) {
 		if s.Name == p.Search.Stream && len(groups) > 1 {
 			p.Groups = groups
 		}
+		isStreamCovered := p.Search.Stream == "" || p.Search.Stream == s.Name || p.Search.Stream == s.queueName()
 		for _, name := range groups {
 			g := s.findGroup(name)
-			isCovered := (p.Search.Stream == "" || p.Search.Stream == s.Name) && (p.Search.Group == "" || p.Search.Group == name)
-			if g != nil && isCovered && g.Unfinished > g.InFlight {
+			isCovered := isStreamCovered && (p.Search.Group == "" || p.Search.Group == name)
+			if g == nil || !isCovered {
+				continue
+			}
+			p.unfinished += g.Unfinished
+			if g.Unfinished > g.InFlight {
 				p.Backlogs = append(p.Backlogs, queueBacklog{groupID{s.Name, name}, g.Unfinished - g.InFlight})
 			}
 		}
 	}
+	p.Classes = progress.listClasses(p.Search.Stream)
 	p.Streams = includeChoice(p.Streams, p.Search.Stream)
 	p.Groups = includeChoice(p.Groups, p.Search.Group)
 	slices.SortStableFunc(p.Backlogs, func(a, b queueBacklog) int { return cmp.Compare(b.Waiting, a.Waiting) })
@@ -122,6 +136,20 @@ func (p *jobsPage) listQueues(progress *progress) {
 		p.Backlogs = p.Backlogs[:mostBacklogs]
 		p.MoreBacklogs = int64(more)
 	}
+}
+
+// isBacklogListed reports whether there is a row for every unfinished event, as in a queue whose jobs are all inserted.
+// A delayed job's row doesn't count, because its event is still scheduled.
+func (v *view) isBacklogListed(ctx context.Context, page *jobsPage) bool {
+	if page.Search.Group != "" || page.unfinished > maxJobCount { // counting could take long
+		return false
+	}
+	filter := jobs.Filter{Filter: rheo.Filter{Before: time.Now()}, Statuses: []jobs.Status{jobs.Queued, jobs.Running, jobs.Retrying}}
+	if page.Search.Stream != "" {
+		filter.Streams = []string{page.Search.Stream}
+	}
+	counts, err := v.admin.Count(ctx, filter, int(page.unfinished))
+	return err == nil && int64(counts[jobs.Queued]+counts[jobs.Running]+counts[jobs.Retrying]) >= page.unfinished
 }
 
 // includeChoice adds the value from the URL to a select element's choices, so that the form shows the search as it is.
@@ -151,7 +179,7 @@ func (v *view) listJobs(ctx context.Context, page *jobsPage) error {
 	var examples []rheo.Event
 	for i := range records {
 		e := v.showArguments(&records[i])
-		page.Rows = append(page.Rows, newJobRow(&records[i], e.Payload))
+		page.Rows = append(page.Rows, v.newJobRow(&records[i], e.Payload))
 		if i < few && !records[i].IsErased {
 			examples = append(examples, e)
 		}
@@ -171,11 +199,20 @@ func (v *view) listJobs(ctx context.Context, page *jobsPage) error {
 	return nil
 }
 
-func newJobRow(r *jobs.Record, shownArguments json.RawMessage) jobRow {
+func (d *Dashboard) newJobRow(r *jobs.Record, shownArguments json.RawMessage) jobRow {
 	row := jobRow{Record: *r, Summary: showControls(summarizeJSON(shownArguments))}
 	row.Args = ""
 	row.Result = ""
+	row.Progress = string(d.showOutput(r, "progress", r.Progress))
 	return row
+}
+
+func (r *jobRow) IsFinished() bool { return slices.Contains(finishedStatuses, r.Status) }
+
+// ElementID lets the script recognize a row after an update. A job's ID can contain spaces, which an element's can't.
+func (r *jobRow) ElementID() string {
+	sum := sha256.Sum256([]byte(r.ID))
+	return "job-" + hex.EncodeToString(sum[:8])
 }
 
 // listJobFields returns the names of the arguments and metadata, for the search form to suggest.

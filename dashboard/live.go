@@ -14,6 +14,10 @@ import (
 
 const (
 	updateInterval = time.Second
+	// jobsInterval applies to the pages that show a job's progress, which may have taken most of a second to reach the
+	// table. Their updates stay fresh for a little less, so that a tick doesn't get the result of the previous one.
+	jobsInterval  = 500 * time.Millisecond
+	jobsFreshTime = 400 * time.Millisecond
 	// quietInterval is how often we send a keepalive while the page is unchanged, because proxies close idle
 	// connections.
 	quietInterval = 15 * time.Second
@@ -23,6 +27,8 @@ const (
 // dataLines prefixes each line for server-sent events. Carriage returns are replaced, because they also end a line.
 var dataLines = strings.NewReplacer("\r", " ", "\n", "\ndata: ")
 
+func (p page) showsProgress() bool { return p.name == "jobs" || p.name == "job" }
+
 // serveUpdates streams the page as server-sent events until the browser disconnects or the dashboard is closed.
 func (d *Dashboard) serveUpdates(w http.ResponseWriter, r *http.Request, p page) {
 	ctx, cancel := context.WithCancel(r.Context())
@@ -31,7 +37,11 @@ func (d *Dashboard) serveUpdates(w http.ResponseWriter, r *http.Request, p page)
 	browser := http.NewResponseController(w)
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // stop nginx from buffering the updates
-	tick := time.NewTicker(updateInterval)
+	interval := updateInterval
+	if p.showsProgress() {
+		interval = jobsInterval
+	}
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	var sent []byte
 	var sentAt time.Time
@@ -65,7 +75,11 @@ func (d *Dashboard) serveUpdates(w http.ResponseWriter, r *http.Request, p page)
 func (d *Dashboard) renderUpdate(ctx context.Context, r *http.Request, p page) ([]byte, error) {
 	v := d.newView(r)
 	key := "update " + p.name + " " + r.URL.RawQuery + "\n" + v.User
-	return share(ctx, d, key, func(ctx context.Context, _ []byte) ([]byte, error) {
+	minFresh := minFreshTime
+	if p.showsProgress() {
+		minFresh = jobsFreshTime
+	}
+	return shareFor(ctx, d, key, minFresh, func(ctx context.Context, _ []byte) ([]byte, error) {
 		html, _ := v.render(context.WithoutCancel(ctx), p, true) // each read has its own timeout
 		return html, nil
 	})

@@ -43,7 +43,7 @@ var pages = map[string]page{
 	"confirm":       {"confirm", false, (*view).loadConfirm},
 	"replay":        {"replay", false, (*view).loadReplay},
 	"find":          {"find", false, (*view).loadFind},
-	"jobs":          {"jobs", false, (*view).loadJobs},
+	"jobs":          {"jobs", true, (*view).loadJobs},
 	"job":           {"job", true, (*view).loadJob},
 	retryJobs.name:  retryJobs.confirmationPage(),
 	cancelJobs.name: cancelJobs.confirmationPage(),
@@ -167,7 +167,7 @@ var (
 // templates maps each page's name to its template, which includes the frame and the shared parts.
 var templates = sync.OnceValue(func() map[string]*template.Template {
 	shared := template.New("").Funcs(template.FuncMap{
-		"number": formatNumber[int64], "count": countOf[int64], "rate": formatRate, "duration": formatDuration,
+		"number": formatNumber[int64], "total": formatNumber[int], "count": countOf[int64], "rate": formatRate, "duration": formatDuration,
 		"wait": formatWait, "time": formatTime, "seconds": formatSeconds, "short": formatShort, "exact": formatExactTime,
 		"headline": reasons.Headline, "seen": formatSeen, "work": formatWork, "due": formatDue,
 		"line": formatLine, "show": showControls, "shorten": shorten, "axis": func() []axisMark { return axisOfAges },

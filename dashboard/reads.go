@@ -15,7 +15,7 @@ const (
 	readTimeout = 10 * time.Second
 	// detailsTimeout applies to optional reads, so that the page can still be rendered without them.
 	detailsTimeout = 8 * time.Second
-	minFreshTime   = time.Second // the minimum time between two reads with the same key
+	minFreshTime   = time.Second // the usual minimum between two reads with the same key
 	unusedAfter    = 2 * sampleInterval
 )
 
@@ -46,8 +46,14 @@ func (r *read) isDone() bool {
 // nine times as long as it took to load, and at least a second, so that each read keeps the store busy for at most a
 // tenth of the time.
 func share[T any](ctx context.Context, d *Dashboard, key string, load func(ctx context.Context, before T) (T, error)) (T, error) {
+	return shareFor(ctx, d, key, minFreshTime, load)
+}
+
+// shareFor is like share, but keeps a result for at least minFresh instead of a second.
+func shareFor[T any](ctx context.Context, d *Dashboard, key string, minFresh time.Duration, load func(ctx context.Context, before T) (T, error)) (T, error) {
 	r, before := d.reads.begin(key)
 	if before != nil {
+		r.freshFor = minFresh
 		loadInto(ctx, d, r, before.value, load)
 	}
 	select {
@@ -98,7 +104,7 @@ func loadInto[T any](ctx context.Context, d *Dashboard, r *read, before any, loa
 	valueBefore, _ := before.(T)
 	r.value, r.err = load(ctx, valueBefore)
 	r.ended = time.Now()
-	r.freshFor = max(minFreshTime, 9*r.ended.Sub(began))
+	r.freshFor = max(r.freshFor, 9*r.ended.Sub(began))
 	if r.err != nil { // retry sooner, since the store may recover
 		r.freshFor = max(minFreshTime, r.ended.Sub(began))
 	}

@@ -6,10 +6,11 @@ document.documentElement.classList.add("js");
 
 // merge makes an element like the new one, but keeps the parts that are equal. So focus, selection and open details stay.
 function merge(old, now) {
-  if (old.isEqualNode(now) || old.matches?.("[data-calm]:hover, [data-calm]:focus-within")) return;
+  if (old.isEqualNode(now)) return;
+  if (old.matches?.("[data-calm]:hover, [data-calm]:focus-within")) return mergeInPlace(old, now);
   if (old.nodeName !== now.nodeName) return old.replaceWith(now);
   if (old.nodeType !== Node.ELEMENT_NODE) { old.data = now.data; return; }
-  const isKept = name => name === "open"; // the reader has opened or closed it
+  const isKept = name => name === "open" || name === "style"; // the reader or this script has set it
   for (const { name } of [...old.attributes]) if (!now.hasAttribute(name) && !isKept(name)) old.removeAttribute(name);
   for (const { name, value } of now.attributes) if (old.getAttribute(name) !== value && !isKept(name)) old.setAttribute(name, value);
   const children = [...now.childNodes], fresh = [];
@@ -28,6 +29,14 @@ function merge(old, now) {
   if (fresh.length < 10) fresh.forEach(child => child.classList.add("fresh")); // more would only flicker
 }
 
+// While the reader is using a calm part, nothing in it may move. Rows that keep their size can still change.
+function mergeInPlace(old, now) {
+  for (const row of old.querySelectorAll("[data-in-place]")) {
+    const same = now.ownerDocument.getElementById(row.id);
+    if (same) merge(row, same);
+  }
+}
+
 // The server sends the page again when it has changed.
 let updates, latest, trouble;
 const state = document.querySelector(".live");
@@ -36,6 +45,8 @@ function showLatest() {
   if (!latest) return;
   const page = parse(latest);
   document.title = page.title;
+  // A steady part doesn't shrink, so that a message that comes and goes doesn't keep moving what is below it.
+  for (const part of document.querySelectorAll("[data-steady]")) part.style.minHeight = part.offsetHeight + "px";
   for (const id of ["nav", "main"]) merge(document.getElementById(id), page.getElementById(id));
 }
 

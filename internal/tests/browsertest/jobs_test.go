@@ -119,6 +119,7 @@ func TestJobsOnPhone(t *testing.T) {
 	b.click("Cancel 1 job")
 	b.waitFor(`document.querySelector("h1").innerText.includes("cancelled")`)
 	b.click("Its event")
+	b.waitFor(`location.pathname.endsWith("/stream")`) // the job's page has the next text too
 	b.see("the job was cancelled")
 	b.checkPage("job-event")
 
