@@ -38,16 +38,16 @@ func TestIncidentPicture(t *testing.T) {
 	if *screenshots == "" {
 		return
 	}
+	const margin = 16
 	for _, scheme := range []string{"light", "dark"} {
-		b.saveTop("incident", screen{940, scheme}, "#charts")
-		b.saveTop("incident", screen{360, scheme}, ".needs")
+		b.saveTop("incident", screen{940, scheme}, "#charts", margin)
+		b.saveTop("incident", screen{360, scheme}, ".needs", margin)
 	}
 }
 
-// saveTop saves the page down to the end of an element, at twice the resolution.
-func (b *tab) saveTop(name string, s screen, lastElement string) {
+// saveTop saves the page down to margin pixels below an element, at twice the resolution.
+func (b *tab) saveTop(name string, s screen, lastElement string, margin int64) {
 	b.Helper()
-	const margin = 16
 	b.setScreen(s)
 	bottom := evaluate[float64](b, fmt.Sprintf("document.querySelector(%q).getBoundingClientRect().bottom", lastElement))
 	b.do(chromedp.EmulateViewport(s.width, int64(bottom)+margin, chromedp.EmulateScale(2)))
