@@ -7,7 +7,7 @@ SELECT {:state}, args, metadata FROM {table} w {use PRIMARY} WHERE id IN ({list}
 ) IS NULL
 
 -- name: count_members
-SELECT status, count(*) FROM {table} {use of_batch} WHERE batch_id = $1 AND batch_id <> '' AND status <> 'waiting' GROUP BY status
+SELECT status, count(*) FROM {table} {use of_batch} WHERE batch_id = $1 AND batch_id <> '' AND id <> batch_id GROUP BY status
 
 -- name: release_waiting
 -- Leaves the row as an insert would, so that the job's start needn't read it.
