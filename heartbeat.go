@@ -37,6 +37,9 @@ type ProcessInfo struct {
 	// Concurrency is the number of handlers that the process can run for the group. It is 0 if the process has only
 	// a [Receiver].
 	Concurrency int `json:"concurrency,omitempty"`
+	// IsDisplaced is true if the group is one priority of a job queue, and the jobs of the others were using all the
+	// handlers that it didn't have.
+	IsDisplaced bool `json:"displaced,omitempty"`
 	// Filter is the filter that the program passed to [Stream.EnsureGroup], which can differ from the group's stored
 	// filter. It is nil if the program passed none, or if the process did not report it.
 	Filter *Filter `json:"filter,omitempty"`
@@ -121,6 +124,7 @@ func (c *Client) describeWork() map[store.GroupName]heartbeat.Work {
 			work.BusyProgram = c.heartbeats.Program()
 		}
 		work.Concurrency += r.Concurrency
+		work.IsDisplaced = work.IsDisplaced || r.IsDisplaced()
 		work.FullPool = cmp.Or(work.FullPool, r.Pool.Shortage(), shortage)
 		work.CallLimit = max(work.CallLimit, r.Activity.CallLimit)
 		work.CallInterval = max(work.CallInterval, r.CallInterval())
@@ -193,7 +197,7 @@ func (info *GroupInfo) setProcesses(group *heartbeat.Group, now time.Time) {
 		info.Processes = append(info.Processes, ProcessInfo{
 			Name: p.Name, Version: p.Version, Concurrency: p.Concurrency, FullPool: FullPool(p.FullPool),
 			Build: p.Build, StartedAt: p.StartedAt, Activity: (*Activity)(p.Activity),
-			CallLimit: p.CallLimit, CallInterval: p.CallInterval,
+			CallLimit: p.CallLimit, CallInterval: p.CallInterval, IsDisplaced: p.IsDisplaced,
 			LastSeen: p.SeenAt, Idle: max(0, now.Sub(p.SeenAt)), Filter: filter,
 		})
 	}

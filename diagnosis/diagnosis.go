@@ -218,6 +218,7 @@ func Diagnose(s *State) Report {
 	d.checkPools()
 	d.checkRates()
 	d.checkConcurrency()
+	d.checkPriorities()
 	d.checkStore()
 	d.checkFetches()
 	d.checkSpeed()

@@ -75,10 +75,26 @@ func (d *diagnosis) checkConsumers() {
 	d.addObstacle(f)
 }
 
+func (d *diagnosis) isDisplaced() bool {
+	return slices.ContainsFunc(d.g.Processes, func(p rheo.ProcessInfo) bool { return p.IsDisplaced })
+}
+
+// checkPriorities reports a job queue's class whose backlog is behind the jobs of other classes.
+func (d *diagnosis) checkPriorities() {
+	if !d.isDisplaced() || d.work.counts[forHandler] == 0 || d.work.waited < stuckAge || len(d.obstacles) > 0 {
+		return
+	}
+	d.addObstacle(Finding{
+		Cause: Backlog, Severity: Info, Summary: "is sharing its workers with jobs of other priorities",
+		Detail: "Those are using all the workers that it doesn't have. " + d.describeWaiting(),
+		Advice: "To finish sooner, start more processes or raise Concurrency. If these jobs need workers of their own, give them their own queue.",
+	})
+}
+
 func (d *diagnosis) checkFetches() {
 	isIdle := d.g.InFlight == 0 && d.Now.Sub(d.calls.LastCall()) >= stuckAge && !d.hasProgressWithin(stuckAge)
 	hasWork := d.g.Claimable > 0 && d.work.counts[forHandler] > 0 && d.work.waited >= stuckAge
-	isLimited := d.waitsForRate() || len(d.selectLimits(rheo.LimitRate)) > 0
+	isLimited := d.waitsForRate() || len(d.selectLimits(rheo.LimitRate)) > 0 || d.isDisplaced()
 	if !d.hasConsumer() || d.isDrainStarting() || !isIdle || !hasWork || d.isUnobserved() || isLimited || d.hasFinding(NoConsumer) {
 		return
 	}

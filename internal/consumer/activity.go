@@ -15,8 +15,14 @@ func (r *Run) ReportActivity() *activity.Report {
 	return report
 }
 
-// IsBusy reports whether the run has no free handler, and has a call that is taking longer than a second.
+// IsDisplaced reports whether the jobs of other priorities are using the handlers that the run could get.
+func (r *Run) IsDisplaced() bool { return r.class.isDisplaced() }
+
+// IsBusy reports whether the run is displaced, or has no free handler and a call that is taking longer than a second.
 func (r *Run) IsBusy() bool {
+	if r.IsDisplaced() {
+		return true
+	}
 	leases := r.leases.List()
 	if len(leases) < r.Concurrency {
 		return false

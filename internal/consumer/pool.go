@@ -144,6 +144,17 @@ func (c *Class) limitFetch(size reasons.Size, capacity, assigned int) reasons.Si
 	return size
 }
 
+// isDisplaced reports whether the jobs of other classes are keeping this one from getting more permits.
+func (c *Class) isDisplaced() bool {
+	if c == nil {
+		return false
+	}
+	c.pool.mu.Lock()
+	defer c.pool.mu.Unlock()
+	inUse := c.pool.speed.working
+	return inUse > len(c.holders) && (inUse >= c.permits || c.mustYield())
+}
+
 // noteWait must be followed by noteWakeUp.
 func (c *Class) noteWait(reason reasons.Reason) {
 	if c == nil || reason == reasons.Contention { // that pause is part of a fetch

@@ -63,6 +63,7 @@ type Work struct {
 	FullPool     dbpool.Shortage `json:"full_pool,omitzero"`
 	CallLimit    time.Duration   `json:"call_limit,omitempty"`
 	CallInterval time.Duration   `json:"call_interval,omitempty"`
+	IsDisplaced  bool            `json:"displaced,omitempty"`
 	// Partitions lists the partitions that the process fetches from, separated by spaces, or is empty for all of them.
 	Partitions string   `json:"partitions,omitempty"`
 	Refusals   Refusals `json:"refusals,omitzero"`

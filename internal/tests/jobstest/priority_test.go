@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/diagnosis"
 	"github.com/rheo-go/rheo/jobs"
 )
 
@@ -170,6 +171,25 @@ func TestBusyProcessLeavesJobsToAnIdleOne(t *testing.T) {
 		idle := b.openMailer()
 		idle.start(idle.route(idleLog.workFor(time.Millisecond, nil), succeed), &rheo.ConsumerOptions{Concurrency: 1})
 		waitFor(b.t, "3 high, 3 low", idleLog.String)
+	})
+}
+
+func TestDiagnosisExplainsAStarvedClass(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		m := b.openMailer(jobs.High, jobs.Low)
+		m.addMany(100, jobs.High)
+		m.addMany(20, jobs.Low)
+		m.start(m.route(new(workLog).workFor(time.Second, nil), succeed), &rheo.ConsumerOptions{Concurrency: 1})
+		time.Sleep(50 * time.Second)
+		info, err := m.client.Stream("mail:low").Group("workers").Info(b.t.Context())
+		must(b.t, err)
+		states, err := diagnosis.Reader{Client: m.client}.Read(b.t.Context(), info)
+		must(b.t, err)
+		var summaries []string
+		for _, finding := range diagnosis.Diagnose(&states[0]).Findings {
+			summaries = append(summaries, finding.Summary)
+		}
+		expect(b.t, fmt.Sprint(summaries), "[is sharing its workers with jobs of other priorities]")
 	})
 }
 
