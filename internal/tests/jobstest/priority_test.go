@@ -198,7 +198,7 @@ func TestWorkerFollowsTheClassesOfOtherProcesses(t *testing.T) {
 		old := b.openMailer()
 		consumer := old.NewConsumer(old.route(succeed, succeed), nil)
 		ctx, stop := context.WithCancel(b.t.Context())
-		ended := make(chan error)
+		ended := make(chan error, 1)
 		go func() { ended <- consumer.Run(ctx) }()
 		synctest.Wait()
 		newer := b.openMailer(jobs.High)

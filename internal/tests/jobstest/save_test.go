@@ -79,7 +79,7 @@ func TestHandlerThatOutlastsItsMiddlewareSavesItself(t *testing.T) {
 	onDatabases(t, []string{"sqlite"}, func(b *testbed) {
 		started := make(chan struct{})
 		mayEnd := make(chan struct{})
-		ended := make(chan error)
+		ended := make(chan error, 1)
 		handler := rheo.Route(b.handle(Export, func(context.Context, *rheo.Delivery, string) error {
 			close(started)
 			<-mayEnd
