@@ -12,7 +12,8 @@ import (
 // These are the checks at the end of TestRandomSteps.
 
 func (r *randomRun) findDelivery(handler *report) *report {
-	return r.reports[slices.IndexFunc(r.reports, func(d *report) bool { return d.Call == handler.Call && !d.IsHandler })]
+	reports := r.reportsOf[handler.Job]
+	return reports[slices.IndexFunc(reports, func(d *report) bool { return d.Call == handler.Call && !d.IsHandler })]
 }
 
 // mayHaveLostLease reports whether the event was taken from the handler, or delivered to another one meanwhile.
@@ -21,21 +22,34 @@ func (r *randomRun) mayHaveLostLease(handler *report) bool {
 		return true
 	}
 	delivery := r.findDelivery(handler)
-	isRival := func(other *report) bool {
-		return other.Job == handler.Job && other.Call != handler.Call && other.overlaps(delivery)
-	}
+	isRival := func(other *report) bool { return other.Call != handler.Call && other.overlaps(delivery) }
 	isPoison := strings.Contains(r.get(handler.Job).Error, "its process ended") // its lease has expired several times
-	return isPoison || r.givenUpIDs[handler.Job] || slices.ContainsFunc(r.outages, delivery.overlaps) || slices.ContainsFunc(r.reports, isRival)
+	return isPoison || r.givenUpIDs[handler.Job] || slices.ContainsFunc(r.outages, delivery.overlaps) ||
+		slices.ContainsFunc(r.reportsOf[handler.Job], isRival)
+}
+
+// mayHaveLostSave reports whether the lease may have ended after the delivery's report, which is when the success of a job
+// that isn't unique is saved. A worker that merely gave up on the save would have released the event at once.
+func (r *randomRun) mayHaveLostSave(handler *report) bool {
+	end := r.findDelivery(handler).End
+	saving := &report{Begin: end, End: end.Add(randomLease / 2)}
+	isRepeated := slices.ContainsFunc(r.reportsOf[handler.Job], saving.overlaps)
+	return !handler.IsUnique && (!isRepeated || r.replayedIDs[handler.Job] || slices.ContainsFunc(r.outages, saving.overlaps))
 }
 
 func (r *randomRun) checkJobs() {
-	letters, err := rheo.Collect(r.group.DeadLetters(r.t.Context(), rheo.Filter{}))
-	must(r.t, err)
+	deadIDs := make(map[string]bool)
+	for _, group := range r.groups {
+		for letter, err := range group.DeadLetters(r.t.Context(), rheo.Filter{}) {
+			must(r.t, err)
+			deadIDs[randomJobID(group.Stream().Name(), letter.ID)] = true
+		}
+	}
 	withKeys := randomFindInRows(r.testbed, "key-")
 	pids := make(map[string]int) // by process name
 	rows := 0
 	for _, request := range r.requests {
-		isDead := slices.ContainsFunc(letters, func(letter rheo.DeadLetter) bool { return strings.HasSuffix(request.id, letter.ID) })
+		isDead := deadIDs[request.id]
 		job, err := r.admin.Get(r.t.Context(), request.id)
 		if errors.Is(err, rheo.ErrNotFound) && (isDead || request.isErased) { // an appended event was given up before it got its row
 			continue
@@ -43,7 +57,7 @@ func (r *randomRun) checkJobs() {
 		must(r.t, err)
 		rows++
 		r.counts[string(job.Status)]++
-		handlers := slices.DeleteFunc(slices.Clone(r.reports), func(h *report) bool { return h.Job != request.id || !h.IsHandler })
+		handlers := slices.DeleteFunc(slices.Clone(r.reportsOf[request.id]), func(h *report) bool { return !h.IsHandler })
 		r.checkAttempts(&job, handlers, pids)
 		if request.isErased {
 			hasErrors := job.Error != "" || slices.ContainsFunc(job.Attempts, func(a jobs.Attempt) bool { return a.Error != "" })
@@ -72,7 +86,8 @@ func (r *randomRun) checkOutcome(request *randomRequest, job *jobs.Record, handl
 			continue
 		}
 		hasResult = hasResult || handler.Call == job.Result
-		if delivery.Succeeded && !r.mayHaveLostLease(handler) && !strings.Contains(job.Args, "t") && handler.Call != job.Result {
+		isUnsaved := delivery.Succeeded && !strings.Contains(job.Args, "t") && handler.Call != job.Result
+		if isUnsaved && !r.mayHaveLostLease(handler) && !r.mayHaveLostSave(handler) {
 			r.t.Errorf("the handler %+v has succeeded, but its job is %+v", handler, job)
 		}
 	}

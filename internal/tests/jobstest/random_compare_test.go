@@ -58,6 +58,8 @@ func (p *randomPlay) compareJob(j *randomJob, got *jobs.Record) {
 	err := json.Unmarshal([]byte(got.Args), &args)
 	check("arguments", j.isErased && got.Args == "" || !j.isErased && err == nil && args == j.args)
 	check("metadata", j.isErased && len(got.Metadata) == 0 || !j.isErased && maps.Equal(got.Metadata, j.event.Metadata))
+	check("class", got.Stream == randomNameClass(randomQueue, j.priority) && strings.HasPrefix(got.ID, got.Stream+"/"))
+	check("batch", !j.isMember && got.BatchID == "" || j.isMember && got.BatchID == j.last.id)
 	check("number of attempts", len(got.Attempts) == len(j.attempts))
 	for i, want := range j.attempts {
 		a := got.Attempts[i]
@@ -95,24 +97,38 @@ func (p *randomPlay) lookUp() {
 	if j.isVisible() {
 		p.must(err)
 		p.compareJob(j, &record)
+		p.compareMembers(j, record.Batch)
 	}
 	if j.hasRow && j.place == randomDead {
-		state, err := p.group.StateOf(ctx, j.event)
+		state, err := p.groupOf(j).StateOf(ctx, j.event)
 		p.must(err)
 		p.require(state.Job == string(j.status) && state.JobID == j.id, "StateOf returns %+v for %+v", state, j)
 	}
 
 	filter, selected := p.pickFilter(j)
+	streams := []string{randomQueue}
+	if j.priority != jobs.Normal && p.oneIn(2) {
+		streams[0] = randomNameClass(randomQueue, j.priority)
+		selected = slices.DeleteFunc(selected, func(other *randomJob) bool { return other.priority != j.priority })
+	}
 	want := make(map[jobs.Status]int)
 	for _, other := range selected {
 		if other.hasRow {
 			want[other.status]++
 		}
 	}
-	counts, err := p.admin.Count(ctx, jobs.Filter{Filter: filter}, 0)
+	counts, err := p.admin.Count(ctx, jobs.Filter{Filter: filter, Streams: streams}, 0)
 	p.must(err)
 	maps.DeleteFunc(counts, func(_ jobs.Status, n int) bool { return n == 0 })
 	p.require(maps.Equal(counts, want), "Count returns %v, want %v", counts, want)
+}
+
+func (p *randomPlay) compareMembers(j *randomJob, got *jobs.Batch) {
+	if j.status != jobs.Waiting {
+		p.require(got == nil, "the job %s isn't waiting, but has the members %+v", j.args.Secret, got)
+		return
+	}
+	p.require(got != nil && *got == j.countMembers(), "the job %s has the members %+v, want %+v", j.args.Secret, got, j.countMembers())
 }
 
 // randomFindInRows returns the IDs of the rows that have the text in any column.

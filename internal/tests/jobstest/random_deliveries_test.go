@@ -42,16 +42,22 @@ func (p *randomPlay) findByEvent(id string) *randomJob {
 
 // fetchDue leases all events that are due, so that the model needn't know their order.
 func (p *randomPlay) fetchDue() {
+	worker := p.workers[p.random.IntN(len(p.workers))]
+	for _, priority := range p.classes {
+		p.fetchClass(worker, priority)
+	}
+}
+
+func (p *randomPlay) fetchClass(worker *randomInstance, priority jobs.Priority) {
 	ctx, cancel := context.WithTimeout(p.t.Context(), patience)
 	defer cancel()
-	worker := p.workers[p.random.IntN(len(p.workers))]
-	receiver := p.openReceiver(worker)
-	for left := len(p.filter(func(j *randomJob) bool { return j.place == randomDue })); left > 0; {
+	receiver := p.openReceiver(worker.groupFor(priority))
+	for left := len(p.filter(func(j *randomJob) bool { return j.place == randomDue && j.priority == priority })); left > 0; {
 		deliveries, err := receiver.Receive(ctx, left)
 		p.require(err == nil, "%d events have not been delivered: %v", left, err)
 		for _, d := range deliveries {
 			j := p.findByEvent(d.ID)
-			p.require(j.place == randomDue, "the event of %+v is delivered", j)
+			p.require(j.place == randomDue && j.priority == priority, "the event of %+v is delivered in the class %s", j, priority)
 			j.lease = &randomLeasedEvent{Delivery: d, job: j, worker: worker, receiver: receiver}
 			j.moveTo(randomLeased)
 		}
@@ -61,8 +67,8 @@ func (p *randomPlay) fetchDue() {
 
 // openReceiver closes the receivers that have no leases left. Each fetch needs a new one, because an old one would wait
 // for its next poll.
-func (p *randomPlay) openReceiver(worker *randomInstance) *rheo.Receiver {
-	receiver := rheo.NewReceiver(worker.group, &rheo.ReceiverOptions{LeaseDuration: time.Hour})
+func (p *randomPlay) openReceiver(group *rheo.Group) *rheo.Receiver {
+	receiver := rheo.NewReceiver(group, &rheo.ReceiverOptions{LeaseDuration: time.Hour})
 	p.t.Cleanup(func() { _ = receiver.Close() })
 	open := []*rheo.Receiver{receiver}
 	for _, old := range p.receivers {
@@ -161,6 +167,9 @@ func (p *randomPlay) start(j *randomJob) randomReaction {
 	h, got := p.callHandler(j.lease)
 	want := p.react(j, h.Attempt, h.worker.process)
 	p.require(got == want, "the handler of %s %s, but in the model it %s", j.args.Secret, got, want)
+	if got != randomRuns {
+		j.publishLast()
+	}
 	switch got {
 	case randomRuns:
 		j.latestRun = h
@@ -325,6 +334,9 @@ func (p *randomPlay) endHandler(h *randomHandler, ending randomEnding) {
 	result := receive(p.t, h.returned)
 	if j.latestRun == h {
 		p.applyOutcome(j, outcome)
+	}
+	if ending != randomInterrupt { // which leaves the handler without a context
+		j.publishLast()
 	}
 	isOver := j.status == jobs.Succeeded || j.status == jobs.Cancelled
 	if h.isLost() {

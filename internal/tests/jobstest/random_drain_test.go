@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -15,24 +16,32 @@ import (
 
 // randomDrained is a delivery of the drain.
 type randomDrained struct {
-	eventID  string
-	attempt  int
+	*rheo.Delivery
+	process  string
 	reaction randomReaction
 }
 
 const randomDrainFailure = "the secret drain has failed"
 
-func (p *randomPlay) drainDue() {
+func (p *randomPlay) drainDue() { p.drainWith(p.operator) }
+
+// drainWith runs the instances' drains at the same time. If there are several, the order of the due jobs must not matter.
+func (p *randomPlay) drainWith(instances ...*randomInstance) {
 	p.prepareDrain()
 	isFailing := make(map[string]bool)
 	for _, j := range p.jobs {
 		isFailing[j.event.ID] = p.oneIn(2)
 	}
-	for _, d := range p.runDrain(isFailing) {
-		j := p.findByEvent(d.eventID)
+	for _, d := range p.runDrains(instances, isFailing) {
+		j := p.findByEvent(d.ID)
 		p.note("%s", j.args.Secret)
+		if j.place == randomNowhere {
+			p.checkPublication(j)
+		}
 		p.require(j.place == randomDue, "the event of %+v is delivered", j)
-		want := p.react(j, d.attempt, p.operator.process)
+		p.require(d.Stream == randomNameClass(randomQueue, j.priority), "the event of %+v is in the stream %s", j, d.Stream)
+		p.require(jobs.BatchOf(d.Event) == jobs.BatchOf(j.event), "the handler of %+v gets the counts %+v", j, jobs.BatchOf(d.Event))
+		want := p.react(j, d.Attempt, d.process)
 		isUnknown := j.event.Type == randomImport.Name()
 		p.require(isUnknown || d.reaction == want, "the handler %s, but in the model it %s", d.reaction, want)
 		switch {
@@ -43,7 +52,7 @@ func (p *randomPlay) drainDue() {
 		case isUnknown:
 			j.end(randomOutcome{status: jobs.Retrying, failure: `"import"`})
 			j.moveTo(randomDelayed)
-		case isFailing[d.eventID]:
+		case isFailing[d.ID]:
 			j.end(randomOutcome{status: jobs.Failed, failure: randomDrainFailure})
 			j.moveTo(randomDead)
 		default:
@@ -57,6 +66,20 @@ func (p *randomPlay) drainDue() {
 			j.conclude()
 		}
 	}
+	for _, j := range p.jobs {
+		p.require(!j.isReady(), "the drain has forgotten %+v, whose members have finished", j)
+	}
+}
+
+// checkPublication catches up with a waiting job whose event has been delivered.
+func (p *randomPlay) checkPublication(j *randomJob) {
+	for _, member := range j.members {
+		if member.place == randomDead {
+			member.conclude()
+		}
+	}
+	p.require(j.isReady(), "%+v was published, although its members are %+v", j, j.countMembers())
+	j.publish()
 }
 
 // ackWithoutTable plays an older version, whose handler doesn't come from jobs.Handle.
@@ -84,8 +107,26 @@ func (p *randomPlay) prepareDrain() {
 	}
 }
 
-// runDrain has one attempt for each job, so that every failure is a last one.
-func (p *randomPlay) runDrain(isFailing map[string]bool) (drained []randomDrained) {
+// runDrains returns the deliveries in the order in which they ended.
+func (p *randomPlay) runDrains(instances []*randomInstance, isFailing map[string]bool) (drained []randomDrained) {
+	var mu sync.Mutex
+	record := func(d randomDrained) {
+		mu.Lock()
+		defer mu.Unlock()
+		drained = append(drained, d)
+	}
+	errs := make([]error, len(instances))
+	var drains sync.WaitGroup
+	for i, instance := range instances {
+		drains.Go(func() { errs[i] = instance.drain(p.t.Context(), isFailing, record) })
+	}
+	drains.Wait()
+	p.must(errors.Join(errs...))
+	return drained
+}
+
+// drain has one attempt for each job, so that every failure is a last one.
+func (i *randomInstance) drain(ctx context.Context, isFailing map[string]bool, record func(randomDrained)) error {
 	handler := func(ctx context.Context, d *rheo.Delivery) error {
 		hasRun := false
 		work := func(context.Context, *rheo.Delivery, randomArgs) error {
@@ -95,18 +136,17 @@ func (p *randomPlay) runDrain(isFailing map[string]bool) (drained []randomDraine
 			}
 			return nil
 		}
-		result := rheo.Route(jobs.Handle(p.operator.Table, randomExport, work, rheo.Policy{MaxAttempts: 1}))(ctx, d)
+		result := rheo.Route(jobs.Handle(i.Table, randomExport, work, rheo.Policy{MaxAttempts: 1}))(ctx, d)
 		reaction := randomReactionTo(result)
 		if hasRun {
 			reaction = randomRuns
 		}
-		drained = append(drained, randomDrained{d.ID, d.Attempt, reaction})
+		record(randomDrained{d, i.process, reaction})
 		if d.Type == randomImport.Name() { // or the consumer would leave the event to the workers for a while
 			return rheo.RetryAfter(time.Hour, result)
 		}
 		return result
 	}
-	_, err := p.operator.NewConsumer(handler, &rheo.ConsumerOptions{Concurrency: 1, IgnoreOutages: true, LeaseDuration: time.Hour}).Drain(p.t.Context())
-	p.must(err)
-	return drained
+	_, err := i.NewConsumer(handler, &rheo.ConsumerOptions{Concurrency: 1, IgnoreOutages: true, LeaseDuration: time.Hour}).Drain(ctx)
+	return err
 }

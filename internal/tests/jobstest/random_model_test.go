@@ -14,6 +14,7 @@ import (
 type randomPlace string
 
 const (
+	randomNowhere   randomPlace = "nowhere"   // the last job of a batch has yet to be published
 	randomScheduled randomPlace = "scheduled" // an hour ahead
 	randomDue       randomPlace = "due"
 	randomLeased    randomPlace = "leased"
@@ -39,6 +40,7 @@ type randomRecord struct {
 	// since, a consumer may have noticed in the background, which mayBeSwept says.
 	awaitsSkip, mayBeSwept bool
 	latestRun              *randomHandler // the only one that may end the job
+	isMember               bool           // a row that a redelivery has added again isn't
 }
 
 type randomAttempt struct {
@@ -60,6 +62,9 @@ type randomJob struct {
 	runs       int // counts its starts and retries
 	place      randomPlace
 	lease      *randomLeasedEvent
+	priority   jobs.Priority
+	last       *randomJob   // of its batch
+	members    []*randomJob // until it is published
 }
 
 func (j *randomJob) isFinished() bool {
@@ -167,6 +172,10 @@ func (j *randomJob) cancel() bool {
 		return false
 	}
 	j.hasRow = true
+	if j.status == jobs.Waiting {
+		j.finish(jobs.Cancelled)
+		return true
+	}
 	if j.status == jobs.Running {
 		j.isCancelling = true
 		return true
@@ -207,6 +216,48 @@ func (j *randomJob) conclude() {
 	j.failure = randomAnyError
 }
 
+func (j *randomJob) countMembers() (counts jobs.Batch) {
+	for _, member := range j.members {
+		randomCount(&counts, member.status)
+	}
+	return counts
+}
+
+func randomCount(counts *jobs.Batch, status jobs.Status) {
+	switch status {
+	case jobs.Succeeded:
+		counts.Succeeded++
+	case jobs.Failed:
+		counts.Failed++
+	case jobs.Cancelled:
+		counts.Cancelled++
+	default:
+		counts.Unfinished++
+	}
+}
+
+func (j *randomJob) isReady() bool {
+	return j.status == jobs.Waiting && j.countMembers().Unfinished == 0
+}
+
+// publish gives a waiting job its event, whose counts never change again.
+func (j *randomJob) publish() {
+	j.event = jobs.WithBatch(j.event, j.countMembers())
+	j.members = nil
+	j.status = jobs.Queued
+	j.place = randomDue
+}
+
+// publishLast is what a handler does after a member's delivery if the table's consumer isn't there to do it.
+func (j *randomJob) publishLast() {
+	if j.last != nil && j.last.isReady() {
+		j.last.publish()
+	}
+}
+
+// isAwaited reports whether the job's row must stay, because the last job of its batch may still count it.
+func (j *randomJob) isAwaited() bool { return j.last != nil && j.last.hasRow && j.last.members != nil }
+
 type randomModel struct{ jobs []*randomJob }
 
 func (m *randomModel) filter(keep func(*randomJob) bool) (kept []*randomJob) {
@@ -235,6 +286,9 @@ func (m *randomModel) requeue(j *randomJob) bool {
 		return false
 	}
 	j.finish(jobs.Queued)
+	if j.place == randomNowhere {
+		j.status = jobs.Waiting
+	}
 	j.attempt = 0
 	if len(j.attempts) > 0 {
 		j.lastAttempt().isPaused = false

@@ -114,6 +114,7 @@ func (p *randomPlay) retryJobs(filter rheo.Filter, selected []*randomJob, before
 		j.result = ""
 		j.latestRun = nil
 		switch {
+		case j.place == randomNowhere:
 		case j.isLater:
 			j.moveTo(randomScheduled)
 		case j.lease == nil || !keepsLease:
@@ -166,12 +167,13 @@ func (p *randomPlay) hang() {
 
 func (p *randomPlay) giveUp(j *randomJob) {
 	ctx := p.t.Context()
-	pending, err := rheo.Collect(p.group.Pending(ctx))
+	group := p.groupOf(j)
+	pending, err := rheo.Collect(group.Pending(ctx))
 	p.must(err)
 	pending = slices.DeleteFunc(pending, func(e rheo.PendingEvent) bool { return e.ID != j.event.ID })
-	giveUp := p.group.GiveUpInFlight
+	giveUp := group.GiveUpInFlight
 	if j.lease == nil && p.oneIn(2) {
-		giveUp = p.group.GiveUp
+		giveUp = group.GiveUp
 	}
 	n, err := giveUp(ctx, pending...)
 	p.must(err)
@@ -198,8 +200,8 @@ func (p *randomPlay) redriveJobs() {
 		return
 	}
 	filter, selected := p.pickFilter(j)
-	selected = slices.DeleteFunc(selected, func(j *randomJob) bool { return j.place != randomDead })
-	n, err := p.group.RedriveAll(p.t.Context(), filter)
+	selected = slices.DeleteFunc(selected, func(other *randomJob) bool { return other.place != randomDead || other.priority != j.priority })
+	n, err := p.groupOf(j).RedriveAll(p.t.Context(), filter)
 	p.must(err)
 	p.require(int(n) >= len(selected), "%d events were redriven, want %d", n, len(selected))
 	for _, j := range p.sortWinnersFirst(selected) {
@@ -217,7 +219,7 @@ func (p *randomPlay) replayJob() {
 }
 
 func (p *randomPlay) replay(j *randomJob) {
-	n, err := p.group.Replay(p.t.Context(), rheo.Filter{IDs: []string{j.event.ID}})
+	n, err := p.groupOf(j).Replay(p.t.Context(), rheo.Filter{IDs: []string{j.event.ID}})
 	p.must(err)
 	p.require(n == 1 || j.place == randomAcked, "%d events were replayed", n) // an acknowledged one may have been trimmed
 	if n == 1 {
@@ -235,10 +237,13 @@ func (p *randomPlay) eraseJobs() {
 func (p *randomPlay) eraseLike(j *randomJob) {
 	filter, selected := p.pickFilter(j)
 	var err error
-	if filter.Keys != nil {
-		_, err = p.group.Stream().EraseKeys(p.t.Context(), filter.Keys...)
-	} else {
-		_, err = p.group.Stream().Erase(p.t.Context(), filter)
+	switch {
+	case len(p.classes) > 1 && p.oneIn(2):
+		_, err = p.operator.Erase(p.t.Context(), filter)
+	case filter.Keys != nil:
+		_, err = p.operator.Stream().EraseKeys(p.t.Context(), filter.Keys...)
+	default:
+		_, err = p.operator.Stream().Erase(p.t.Context(), filter)
 	}
 	p.must(err)
 	for _, j := range selected {
@@ -250,15 +255,18 @@ func (p *randomPlay) eraseLike(j *randomJob) {
 // trimLog sets a limit only for its own call, because the workers would otherwise trim at any time. It then acts
 // on a job whose event is probably gone.
 func (p *randomPlay) trimLog() {
-	setLimit := func(events int64) {
+	setLimit := func(stream *rheo.Stream, events int64) {
 		p.serial++
-		_, err := p.group.Stream().Client().EnsureStream(p.t.Context(), "modelled", &rheo.StreamConfig{MaxEvents: events, Revision: p.serial})
+		_, err := stream.Client().EnsureStream(p.t.Context(), stream.Name(), &rheo.StreamConfig{MaxEvents: events, Revision: p.serial})
 		p.must(err)
 	}
-	setLimit(1)
-	_, err := p.group.Stream().Trim(p.t.Context())
-	p.must(err)
-	setLimit(-1)
+	for _, priority := range p.classes {
+		stream := p.operator.groupFor(priority).Stream()
+		setLimit(stream, 1)
+		_, err := stream.Trim(p.t.Context())
+		p.must(err)
+		setLimit(stream, -1)
+	}
 	j := p.pick(func(j *randomJob) bool { return j.place == randomAcked && j.isRetryable() })
 	switch {
 	case j == nil:
@@ -281,8 +289,12 @@ func (p *randomPlay) removeFinished() {
 	p.must(err)
 	records := p.readRecords()
 	p.require(int(removed) == before-len(records), "RemoveOld counts %d jobs, but has removed %d", removed, before-len(records))
-	for _, j := range p.jobs {
+	wasAwaited := p.filter((*randomJob).isAwaited)
+	for _, j := range p.jobs { // a last job comes before its members
 		_, isKept := records[j.id]
+		if j.isAwaited() || isKept && slices.Contains(wasAwaited, j) { // nothing says in which order the rows go
+			continue
+		}
 		if j.hasRow && j.isFinished() && (!j.awaitsSkip || j.mayBeSwept && !isKept) {
 			j.randomRecord = randomRecord{status: jobs.Queued}
 		}

@@ -20,24 +20,35 @@ import (
 // Nothing happens by itself, because every lease and delay lasts an hour, so a seed repeats the same steps.
 func TestRandomModel(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
-		tier.NoRerun(b.t)
-		p := newRandomPlay(b)
-		var steps []randomStep
-		for _, step := range p.listSteps() {
-			steps = append(steps, slices.Repeat([]randomStep{step}, step.weight)...)
-		}
-		length := 400
-		if isSQLite(b.url) { // which is several times faster, and has the same rules
-			length = 1500
-		}
-		for range tier.Size(1, 10) {
-			p.take(randomStep{name: "fail often", do: p.failOften})
-			for range length {
-				p.take(steps[p.random.IntN(len(steps))])
-			}
-			p.take(randomStep{name: "finish all", do: p.finishAll})
-		}
+		p := newRandomPlay(b, nil)
+		p.play(p.listSteps(), 400)
 	})
+}
+
+// TestRandomModelWithBatches plays the same steps on a queue with all priorities, and adds those for batches.
+func TestRandomModelWithBatches(t *testing.T) {
+	onEachDatabase(t, func(b *testbed) {
+		p := newRandomPlay(b, []jobs.Priority{jobs.High, jobs.Low})
+		p.play(slices.Concat(p.listSteps(), p.listBatchSteps()), 250)
+	})
+}
+
+func (p *randomPlay) play(choices []randomStep, length int) {
+	tier.NoRerun(p.t)
+	var steps []randomStep
+	for _, step := range choices {
+		steps = append(steps, slices.Repeat([]randomStep{step}, step.weight)...)
+	}
+	if isSQLite(p.url) { // which is several times faster, and has the same rules
+		length = length * 15 / 4
+	}
+	for range tier.Size(1, 10) {
+		p.take(randomStep{name: "fail often", do: p.failOften})
+		for range length {
+			p.take(steps[p.random.IntN(len(steps))])
+		}
+		p.take(randomStep{name: "finish all", do: p.finishAll})
+	}
 }
 
 type randomStep struct {
@@ -62,8 +73,21 @@ type randomInstance struct {
 	*jobs.Table[*sql.Tx]
 	db      *sql.DB
 	txs     rheo.Transactor[*sql.Tx]
-	group   *rheo.Group
 	process string
+}
+
+const randomQueue = "modelled"
+
+// randomNameClass returns the name of the stream that has a queue's jobs of one priority.
+func randomNameClass(queue string, priority jobs.Priority) string {
+	if priority == jobs.Normal {
+		return queue
+	}
+	return queue + ":" + string(priority)
+}
+
+func (i *randomInstance) groupFor(priority jobs.Priority) *rheo.Group {
+	return i.Stream().Client().Stream(randomNameClass(randomQueue, priority)).Group("workers")
 }
 
 // randomPlay is the state of one TestRandomModel.
@@ -73,7 +97,7 @@ type randomPlay struct {
 	random *rand.Rand
 	began  time.Time
 
-	group    *rheo.Group
+	classes  []jobs.Priority // begins with Normal
 	admin    *jobs.Admin
 	operator *randomInstance // also drains
 	inserter *randomInstance // does nothing in the background, so only its inserts meet a failover
@@ -88,16 +112,19 @@ type randomPlay struct {
 	running   sync.WaitGroup
 }
 
-func newRandomPlay(b *testbed) *randomPlay {
+// newRandomPlay uses jobs.Open if there are priorities, and otherwise jobs.New.
+func newRandomPlay(b *testbed, priorities []jobs.Priority) *randomPlay {
 	p := &randomPlay{testbed: b, random: rand.New(rand.NewPCG(tier.Seed(b.t), 0)), began: time.Now().Add(-time.Minute)}
+	p.classes = append([]jobs.Priority{jobs.Normal}, priorities...)
 	p.operator = p.openInstance("operator")
 	p.inserter = p.openInstance("inserter")
 	p.workers = [2]*randomInstance{p.openInstance("worker-1"), p.openInstance("worker-2")}
 	b.t.Cleanup(p.running.Wait)
-	p.group = p.operator.group
-	p.admin = jobs.NewAdmin(p.group.Stream().Client())
+	p.admin = jobs.NewAdmin(p.operator.Stream().Client())
 	return p
 }
+
+func (p *randomPlay) groupOf(j *randomJob) *rheo.Group { return p.operator.groupFor(j.priority) }
 
 func (p *randomPlay) openInstance(process string) *randomInstance {
 	ctx := p.t.Context()
@@ -107,14 +134,19 @@ func (p *randomPlay) openInstance(process string) *randomInstance {
 	store := newStore(p.url, db)
 	p.t.Cleanup(func() { _ = store.Close() })
 	client := rheo.New(store, &rheo.Options{Logger: quiet, ProcessName: process})
-	stream, err := client.EnsureStream(ctx, "modelled", &rheo.StreamConfig{Partitions: 2})
+	stream, err := client.EnsureStream(ctx, randomQueue, &rheo.StreamConfig{Partitions: 2})
 	must(p.t, err)
 	group, err := stream.EnsureGroup(ctx, "workers", &rheo.GroupConfig{MaxAttempts: 1000, MinRetryDelay: time.Hour})
 	must(p.t, err)
 	txs := rheo.NewTransactor(db, db.BeginTx, nil)
-	table, err := jobs.New(ctx, group, txs, nil)
+	instance := &randomInstance{db: db, txs: txs, process: process}
+	if len(p.classes) == 1 {
+		instance.Table, err = jobs.New(ctx, group, txs, nil)
+	} else {
+		instance.Table, err = jobs.Open(ctx, client, txs, randomQueue, &jobs.Options{Priorities: p.classes[1:]})
+	}
 	must(p.t, err)
-	return &randomInstance{Table: table, db: db, txs: txs, group: group, process: process}
+	return instance
 }
 
 func (p *randomPlay) listSteps() []randomStep {
@@ -231,13 +263,18 @@ func (p *randomPlay) finishAll() {
 		}
 	}
 	p.drainDue()
+	for _, j := range p.filter(func(j *randomJob) bool { return j.place == randomDelayed }) { // last jobs of a type that the drain lacks
+		p.finishWith(j, randomSucceed)
+	}
 	p.compare()
 	p.compareErased()
 	for _, j := range p.jobs {
 		p.require(!j.hasRow || j.isFinished(), "the job %+v is stuck", j)
 	}
-	info, err := p.group.Info(p.t.Context())
-	p.must(err)
-	p.require(info.Unfinished == 0, "%d events are unfinished", info.Unfinished)
+	for _, priority := range p.classes {
+		info, err := p.operator.groupFor(priority).Info(p.t.Context())
+		p.must(err)
+		p.require(info.Unfinished == 0, "%d events of the class %s are unfinished", info.Unfinished, priority)
+	}
 	p.require(p.count("rheo_jobs WHERE unique_key IS NOT NULL OR stopping_key <> ''") == 0, "a key is still held")
 }

@@ -25,7 +25,7 @@ func (p *randomPlay) newJob() *randomJob {
 
 func (p *randomPlay) newJobWith(jobType *rheo.Type[randomArgs], key string, isUnique bool) *randomJob {
 	p.serial++
-	j := &randomJob{isUnique: isUnique, place: randomDue}
+	j := &randomJob{isUnique: isUnique, place: randomDue, priority: jobs.Normal}
 	j.status = jobs.Queued
 	j.args = randomArgs{Secret: fmt.Sprint("secret-", p.serial), Team: fmt.Sprint("team-", p.random.IntN(6))}
 	j.event = jobType.New(key, j.args)
@@ -33,7 +33,10 @@ func (p *randomPlay) newJobWith(jobType *rheo.Type[randomArgs], key string, isUn
 	if isUnique {
 		j.event = jobs.Unique(j.event)
 	}
-	p.note("%s (%s, %s, unique: %v)", j.args.Secret, j.event.Type, key, isUnique)
+	if len(p.classes) > 1 {
+		j.priority = p.classes[p.random.IntN(len(p.classes))]
+	}
+	p.note("%s (%s, %s, %s, unique: %v)", j.args.Secret, j.event.Type, key, j.priority, isUnique)
 	return j
 }
 
@@ -45,6 +48,18 @@ func (p *randomPlay) isCrowded() bool {
 func (j *randomJob) postpone() {
 	j.isLater = true
 	j.place = randomScheduled
+}
+
+// asRequest returns what an insert needs to know of the job.
+func (j *randomJob) asRequest() jobs.Request {
+	request := jobs.Request{Event: j.event}
+	if j.priority != jobs.Normal {
+		request.Event = jobs.WithPriority(j.event, j.priority)
+	}
+	if j.isLater {
+		request.At = time.Now().Add(time.Hour)
+	}
+	return request
 }
 
 func (p *randomPlay) insertJob() {
@@ -66,7 +81,7 @@ func (p *randomPlay) insertWith(j *randomJob, delay time.Duration) {
 	var isNew bool
 	var err error
 	await.Poll(patience, func() bool {
-		id, isNew, err = p.inserter.Insert(p.t.Context(), j.event, delay)
+		id, isNew, err = p.inserter.Insert(p.t.Context(), j.asRequest().Event, delay)
 		return !errors.Is(err, rheo.ErrUnavailable)
 	})
 	p.must(err)
@@ -98,7 +113,7 @@ func (p *randomPlay) insertJobsInTx() {
 	before := len(p.jobs)
 	for range 3 {
 		j := p.newJob()
-		id, isNew, err := p.operator.InsertTx(ctx, tx, j.event, 0)
+		id, isNew, err := p.operator.InsertTx(ctx, tx, j.asRequest().Event, 0)
 		p.must(err)
 		p.checkInsert(j, id, isNew)
 	}
@@ -117,13 +132,13 @@ func (p *randomPlay) appendJob() {
 	}
 	j := p.newJob()
 	j.event.ID = fmt.Sprint("appended-", p.serial)
-	j.id = "modelled/" + j.event.ID
+	j.id = randomNameClass(randomQueue, j.priority) + "/" + j.event.ID
 	var err error
 	if p.oneIn(5) {
 		j.postpone()
-		_, err = p.group.Stream().Schedule(p.t.Context(), rheo.ScheduledEvent{Event: j.event, At: time.Now().Add(time.Hour)})
+		_, err = p.groupOf(j).Stream().Schedule(p.t.Context(), rheo.ScheduledEvent{Event: j.event, At: time.Now().Add(time.Hour)})
 	} else {
-		_, err = p.group.Stream().Append(p.t.Context(), j.event)
+		_, err = p.groupOf(j).Stream().Append(p.t.Context(), j.event)
 	}
 	p.must(err)
 	p.jobs = append(p.jobs, j)
@@ -190,7 +205,7 @@ func (p *randomPlay) unschedule() {
 }
 
 func (p *randomPlay) cancelEvent(j *randomJob) {
-	got, err := p.group.Stream().Cancel(p.t.Context(), j.event.Key, j.event.ID)
+	got, err := p.groupOf(j).Stream().Cancel(p.t.Context(), j.event.Key, j.event.ID)
 	p.must(err)
 	p.require(got == (j.place == randomScheduled), "Stream.Cancel returns %v", got)
 	if got && j.hasRow {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -19,7 +18,7 @@ import (
 // at random. In the end it compares their output and its requests with the table. It finds races, but has to allow for
 // whatever a slow machine can cause, so the exact rules are left to TestRandomModel.
 
-// randomRun is the state of one TestRandomSteps.
+// randomRun is the state of one TestRandomSteps or TestCrashesUnderBatches.
 type randomRun struct {
 	*testbed
 	random  *rand.Rand
@@ -27,31 +26,26 @@ type randomRun struct {
 	proxies [2]*testservers.Proxy // nil on SQLite
 	urls    [2]string
 
-	admin      *jobs.Admin
-	requests   []*randomRequest
-	givenUpIDs map[string]bool
-	outages    []*report
-	reports    []*report
-	counts     map[string]int
+	queue  *randomWorker // the test's own, which only inserts
+	groups []*rheo.Group // of all classes
+
+	admin       *jobs.Admin
+	requests    []*randomRequest
+	givenUpIDs  map[string]bool
+	replayedIDs map[string]bool
+	outages     []*report
+	reports     []*report
+	reportsOf   map[string][]*report // by job
+	counts      map[string]int
 }
 
 func TestRandomSteps(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
-		tier.NoRerun(b.t)
-		r := &randomRun{
-			testbed: b, random: rand.New(rand.NewPCG(tier.Seed(b.t), 0)),
-			admin: jobs.NewAdmin(b.group.Stream().Client()), givenUpIDs: map[string]bool{}, counts: map[string]int{},
-		}
-		for i := range r.workers {
-			r.urls[i] = b.url
-			if !isSQLite(b.url) {
-				r.proxies[i], r.urls[i] = b.newProxy()
-			}
-			r.startWorker(i)
-		}
+		r := newRandomRun(b)
 		// Every kind of trouble happens, at a random point and to a random worker.
 		troubles := []func(worker int){
 			r.crash, r.crash, r.deploy, r.loseLeases, r.loseLeases, r.giveUp, r.loseReplies, r.cutOff, r.failOver, r.restartConnections, r.erase,
+			r.drain,
 		}
 		for range tier.Size(1, 10) {
 			for _, i := range r.random.Perm(len(troubles)) {
@@ -62,19 +56,62 @@ func TestRandomSteps(t *testing.T) {
 			}
 		}
 
-		must(b.t, b.group.WaitFor(b.t.Context(), rheo.End))
-		waitFor(b.t, "0", func() string {
-			return fmt.Sprint(b.count("rheo_jobs WHERE status IN ('queued', 'running', 'retrying')"))
-		})
-		for i, worker := range r.workers {
-			worker.stop()
-			r.collect(i, time.Now())
-		}
+		r.finish()
 		r.checkJobs()
+		r.checkBatches()
 		r.checkTwins()
 		expect(b.t, b.count("rheo_jobs WHERE unique_key IS NOT NULL OR stopping_key <> ''"), 0)
 		b.t.Log(r.counts)
 	})
+}
+
+func newRandomRun(b *testbed) *randomRun {
+	tier.NoRerun(b.t)
+	r := &randomRun{
+		testbed: b, random: rand.New(rand.NewPCG(tier.Seed(b.t), 0)),
+		givenUpIDs: map[string]bool{}, replayedIDs: map[string]bool{}, reportsOf: map[string][]*report{}, counts: map[string]int{},
+	}
+	r.openClasses()
+	for i := range r.workers {
+		r.urls[i] = b.url
+		if !isSQLite(b.url) {
+			r.proxies[i], r.urls[i] = b.newProxy()
+		}
+		r.startWorker(i)
+	}
+	return r
+}
+
+// openClasses prepares what the test needs besides its app, on the same connections.
+func (r *randomRun) openClasses() {
+	var err error
+	r.queue, err = openRandomWorker(r.t.Context(), r.app, r.url)
+	must(r.t, err)
+	client := r.Stream().Client()
+	r.admin = jobs.NewAdmin(client)
+	r.groups = nil
+	for _, priority := range randomPriorities {
+		r.groups = append(r.groups, client.Stream(randomNameClass(r.Stream().Name(), priority)).Group(r.group.Name()))
+	}
+}
+
+// finish lets the workers run until no job is left, and then stops them.
+func (r *randomRun) finish() {
+	awaitEvents := func() {
+		for _, group := range r.groups {
+			must(r.t, group.WaitFor(r.t.Context(), rheo.End))
+		}
+	}
+	awaitEvents()
+	waitFor(r.t, "0 unfinished, 0 waiting", func() string {
+		const unfinished = "rheo_jobs WHERE status IN ('waiting', 'queued', 'running', 'retrying')"
+		return fmt.Sprintf("%d unfinished, %d waiting", r.count(unfinished), r.count("rheo_jobs WHERE status = 'waiting'"))
+	})
+	awaitEvents() // those of the last jobs that were published meanwhile
+	for _, worker := range r.workers {
+		worker.stop()
+		r.collect(worker.started, time.Now())
+	}
 }
 
 func (r *randomRun) startWorker(i int) {
@@ -83,9 +120,9 @@ func (r *randomRun) startWorker(i int) {
 }
 
 // collect reads the output of a worker that has ended. The calls that it never finished ended with it.
-func (r *randomRun) collect(worker int, endedAt time.Time) {
+func (r *randomRun) collect(lines <-chan string, endedAt time.Time) {
 	latest := map[string]*report{}
-	for lines := r.workers[worker].started; len(lines) > 0; {
+	for len(lines) > 0 {
 		line := new(report)
 		must(r.t, json.Unmarshal([]byte(<-lines), line))
 		if line.End.IsZero() {
@@ -95,44 +132,64 @@ func (r *randomRun) collect(worker int, endedAt time.Time) {
 	}
 	for _, line := range latest {
 		r.reports = append(r.reports, line)
+		r.reportsOf[line.Job] = append(r.reportsOf[line.Job], line)
 	}
+}
+
+// drain is a third worker for a moment, in the test's own process.
+func (r *randomRun) drain(int) {
+	a, err := openSQL(r.t.Context(), r.url, "", nil)
+	must(r.t, err)
+	defer a.close()
+	w, err := openRandomWorker(r.t.Context(), a, r.url)
+	must(r.t, err)
+	lines := make(chan string, 100_000)
+	w.print = func(line string) { lines <- line }
+	_, err = w.newConsumer().Drain(r.t.Context())
+	must(r.t, err)
+	r.collect(lines, time.Now())
 }
 
 func (r *randomRun) crash(worker int) {
 	killedAt := time.Now()
 	r.workers[worker].kill()
-	r.collect(worker, killedAt)
+	r.collect(r.workers[worker].started, killedAt)
 	r.startWorker(worker)
 }
 
 func (r *randomRun) deploy(worker int) {
 	stoppedAt := time.Now()
 	r.workers[worker].stop()
-	r.collect(worker, stoppedAt)
+	r.collect(r.workers[worker].started, stoppedAt)
 	r.startWorker(worker)
 }
 
-func (r *randomRun) listInFlight() []rheo.PendingEvent {
-	pending, err := rheo.Collect(r.group.Pending(r.t.Context()))
+func (r *randomRun) listInFlight(group *rheo.Group) []rheo.PendingEvent {
+	pending, err := rheo.Collect(group.Pending(r.t.Context()))
 	must(r.t, err)
 	return slices.DeleteFunc(pending, func(e rheo.PendingEvent) bool { return e.Consumer == "" })
 }
 
 // loseLeases replays the events that are in flight, whose handlers find out only at their next renewal.
 func (r *randomRun) loseLeases(int) {
-	for _, e := range r.listInFlight() {
-		_, err := r.group.Replay(r.t.Context(), rheo.Filter{IDs: []string{e.ID}})
-		must(r.t, err)
+	for _, group := range r.groups {
+		for _, e := range r.listInFlight(group) {
+			r.replayedIDs[randomJobID(group.Stream().Name(), e.ID)] = true
+			_, err := group.Replay(r.t.Context(), rheo.Filter{IDs: []string{e.ID}})
+			must(r.t, err)
+		}
 	}
 }
 
 func (r *randomRun) giveUp(int) {
-	events := r.listInFlight()
-	for _, e := range events {
-		r.givenUpIDs["jobs/"+strings.TrimPrefix(e.ID, "jobs/")] = true
+	for _, group := range r.groups {
+		events := r.listInFlight(group)
+		for _, e := range events {
+			r.givenUpIDs[randomJobID(group.Stream().Name(), e.ID)] = true
+		}
+		_, err := group.GiveUpInFlight(r.t.Context(), events...)
+		must(r.t, err)
 	}
-	_, err := r.group.GiveUpInFlight(r.t.Context(), events...)
-	must(r.t, err)
 }
 
 // loseReplies leaves a worker in doubt about its writes.
