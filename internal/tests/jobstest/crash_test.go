@@ -24,8 +24,10 @@ func TestCrashesUnderBatches(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			c := newCrashRun(t, kind)
-			troubles := []func(worker int){c.crash, c.crash, c.crashAll, c.crashServer, c.cutWorker, c.cutWorker, c.cutInserts, c.drain}
-			for range tier.Size(2, 25) {
+			troubles := []func(worker int){
+				c.crash, c.crash, c.crashAll, c.crashServer, c.cutWorker, c.cutWorker, c.cutInserts, c.drain, c.withdrawLastJobs,
+			}
+			for range tier.Size(2, 15) {
 				for _, i := range c.random.Perm(len(troubles)) {
 					c.addBatches()
 					troubles[i](c.random.IntN(len(c.workers)))
@@ -40,6 +42,33 @@ func TestCrashesUnderBatches(t *testing.T) {
 			t.Log(c.counts)
 		})
 	}
+}
+
+// The success of a job that isn't unique is saved after its handler has returned, so neither the job's event nor its batch
+// may finish before that has worked.
+func TestLastMemberEndsDuringAnOutage(t *testing.T) {
+	onDatabases(t, []string{"postgres", "mysql"}, func(b *testbed) {
+		t := b.t
+		queue, err := openRandomWorker(t.Context(), b.app, b.url)
+		must(t, err)
+		id, memberIDs, err := queue.InsertBatch(t.Context(), []jobs.Request{{Event: Export.New("alice", "")}}, Export.New("alice", ""))
+		must(t, err)
+		proxy, url := b.newProxy()
+		worker, logged := b.openLoggingApp(url)
+		b.run(worker, b.newHandler(worker, rheo.Policy{}), nil)
+		member := b.nextCall(memberIDs[0])
+		proxy.Refuse(true)
+		proxy.Cut()
+		member.end(nil)
+		logged.await(t, "cannot save a job")
+		expect(t, b.describe(id), "waiting/0")
+
+		proxy.Refuse(false)
+		last := b.nextCall(id) // and not the member again
+		expect(t, jobs.BatchOf(last.Event), jobs.Batch{Succeeded: 1})
+		last.end(nil)
+		b.awaitGroup("0 unfinished, 0 dead")
+	})
 }
 
 type crashRun struct {
@@ -161,6 +190,30 @@ func (c *crashRun) cutWorker(worker int) {
 	c.outages = append(c.outages, outage)
 }
 
+// withdrawLastJobs finishes many batches at once, and cancels or erases their last jobs while the workers are publishing them.
+func (c *crashRun) withdrawLastJobs(int) {
+	c.serial++
+	memberKey := fmt.Sprint("key-", c.serial)
+	lastKey := memberKey + "-last"
+	const batches = 30
+	for range batches {
+		member := jobs.Request{Event: Export.New(memberKey, "s"), At: time.Now().Add(time.Hour)}
+		c.requestBatch([]jobs.Request{member}, c.pickClass(Export.New(lastKey, "s")))
+	}
+	c.cancelKey(memberKey, false)
+	waitFor(c.t, "true", func() string {
+		counts, err := c.admin.Count(c.t.Context(), jobs.Filter{Filter: rheo.Filter{Keys: []string{lastKey}}}, 0)
+		must(c.t, err)
+		return fmt.Sprint(counts[jobs.Waiting] < batches)
+	})
+	c.counts["withdrawals"]++
+	if c.counts["withdrawals"]%2 == 0 {
+		c.erase(0)
+	} else {
+		c.cancelKey(lastKey, false)
+	}
+}
+
 // cutInserts loses the reply to each round trip of an insert in turn, until one gets through.
 func (c *crashRun) cutInserts(int) {
 	if c.server == nil {
@@ -225,7 +278,7 @@ func (c *crashRun) checkScripts() {
 		}
 		mayFail := randomMayBePoison(&job) || strings.Contains(job.Args, "t")
 		isExcused := job.Status == jobs.Failed && mayFail || job.Status == jobs.Cancelled && request.mayBeCancelled
-		if job.Status != want && !isExcused {
+		if job.Status != want && !isExcused && !request.isErased {
 			c.t.Errorf("%+v should have %s", job, want)
 		}
 	}

@@ -29,6 +29,8 @@ func (r *randomRun) checkBatches() {
 		case len(published) > 1:
 			r.t.Errorf("the job %s has been published %d times", request.id, len(published))
 		case request.members == nil || request.isErased:
+		case len(published) == 1 && r.count("rheo_jobs WHERE batch_id = id AND id = '"+request.id+"'") > 0:
+			r.t.Errorf("the last job %+v has an event, but its row says otherwise", r.get(request.id))
 		case len(published) == 1:
 			r.checkBatch(request, jobs.BatchOf(published[0]))
 		case r.get(request.id).Status != jobs.Cancelled:

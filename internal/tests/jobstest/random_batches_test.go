@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/await"
@@ -240,6 +241,23 @@ func (p *randomPlay) disturb(last *randomJob) {
 		p.must(err)
 		p.compareMembers(last, record.Batch)
 	}
+	if last.hasRow && last.members != nil {
+		p.removeOldMembers(last)
+	}
+}
+
+// removeOldMembers makes the members older than their last job for a moment. They must stay even if that job has been
+// cancelled, because it counts them after a retry.
+func (p *randomPlay) removeOldMembers(last *randomJob) {
+	const age = 24 * time.Hour
+	shift := func(by time.Duration) {
+		p.exec(fmt.Sprintf("UPDATE rheo_jobs SET updated_at = updated_at + %d WHERE batch_id = '%s' AND id <> batch_id", by.Microseconds(), last.id))
+	}
+	shift(-2 * age)
+	removed, err := p.operator.RemoveOld(p.t.Context(), age)
+	p.must(err)
+	p.require(removed == 0, "%d members of %s were removed", removed, last.args.Secret)
+	shift(2 * age)
 }
 
 // raceForBatches lets three instances find the same finished batches at once.
