@@ -241,7 +241,7 @@ func (p *randomPlay) disturb(last *randomJob) {
 		p.must(err)
 		p.compareMembers(last, record.Batch)
 	}
-	if last.hasRow && last.members != nil {
+	if last.hasRow && last.isUnpublished() {
 		p.removeOldMembers(last)
 	}
 }

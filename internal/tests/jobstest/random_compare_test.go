@@ -53,7 +53,11 @@ func (p *randomPlay) compareJob(j *randomJob, got *jobs.Record) {
 	check("attempt", got.Attempt == j.attempt || j.attempt < 0)
 	check("error", randomMatchesError(got.Error, j.failure))
 	check("result", got.Result == j.result)
-	check("event", got.EventID == j.event.ID && got.Type == j.event.Type && got.Key == j.keepText(j.event.Key))
+	eventID := j.event.ID
+	if j.isUnpublished() {
+		eventID = ""
+	}
+	check("event", got.EventID == eventID && got.Type == j.event.Type && got.Key == j.keepText(j.event.Key))
 	var args randomArgs
 	err := json.Unmarshal([]byte(got.Args), &args)
 	check("arguments", j.isErased && got.Args == "" || !j.isErased && err == nil && args == j.args)
@@ -124,8 +128,8 @@ func (p *randomPlay) lookUp() {
 }
 
 func (p *randomPlay) compareMembers(j *randomJob, got *jobs.Batch) {
-	if j.status != jobs.Waiting {
-		p.require(got == nil, "the job %s isn't waiting, but has the members %+v", j.args.Secret, got)
+	if !j.isUnpublished() {
+		p.require(got == nil, "the job %s waits for nothing, but has the members %+v", j.args.Secret, got)
 		return
 	}
 	p.require(got != nil && *got == j.countMembers(), "the job %s has the members %+v, want %+v", j.args.Secret, got, j.countMembers())

@@ -236,6 +236,9 @@ func randomCount(counts *jobs.Batch, status jobs.Status) {
 	}
 }
 
+// isUnpublished is also true for a last job that was cancelled or erased while it was waiting.
+func (j *randomJob) isUnpublished() bool { return j.members != nil }
+
 func (j *randomJob) isReady() bool {
 	return j.status == jobs.Waiting && j.countMembers().Unfinished == 0
 }
@@ -256,7 +259,7 @@ func (j *randomJob) publishLast() {
 }
 
 // isAwaited reports whether the job's row must stay, because the last job of its batch may still count it.
-func (j *randomJob) isAwaited() bool { return j.last != nil && j.last.hasRow && j.last.members != nil }
+func (j *randomJob) isAwaited() bool { return j.last != nil && j.last.hasRow && j.last.isUnpublished() }
 
 type randomModel struct{ jobs []*randomJob }
 
