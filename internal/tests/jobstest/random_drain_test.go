@@ -122,7 +122,15 @@ func (p *randomPlay) runDrains(instances []*randomInstance, isFailing map[string
 	}
 	drains.Wait()
 	p.must(errors.Join(errs...))
-	return drained
+	if len(instances) == 1 {
+		return drained
+	}
+	// One drain may have fetched the event that another has published, and given it back because it came too late.
+	records := p.readRecords()
+	for _, j := range p.filter((*randomJob).isReady) {
+		p.require(records[j.id].Status != jobs.Waiting, "none of the drains has published %+v", j)
+	}
+	return append(drained, p.runDrains(instances[:1], isFailing)...)
 }
 
 // drain has one attempt for each job, so that every failure is a last one.
