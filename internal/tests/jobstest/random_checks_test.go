@@ -34,7 +34,8 @@ func (r *randomRun) mayHaveLostSave(handler *report) bool {
 	end := r.findDelivery(handler).End
 	saving := &report{Begin: end, End: end.Add(randomLease / 2)}
 	isRepeated := slices.ContainsFunc(r.reportsOf[handler.Job], saving.overlaps)
-	return !handler.IsUnique && (!isRepeated || r.replayedIDs[handler.Job] || slices.ContainsFunc(r.outages, saving.overlaps))
+	isHindered := slices.ContainsFunc(r.outages, saving.overlaps) || slices.ContainsFunc(r.stalls, saving.overlaps)
+	return !handler.IsUnique && (!isRepeated || isHindered || r.replayedIDs[handler.Job])
 }
 
 func (r *randomRun) checkJobs() {

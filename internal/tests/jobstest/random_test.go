@@ -34,6 +34,7 @@ type randomRun struct {
 	givenUpIDs  map[string]bool
 	replayedIDs map[string]bool
 	outages     []*report
+	stalls      []*report // when a worker could neither save nor renew its leases, although they may have lasted
 	reports     []*report
 	reportsOf   map[string][]*report // by job
 	counts      map[string]int
@@ -121,6 +122,7 @@ func (r *randomRun) startWorker(i int) {
 
 // collect reads the output of a worker that has ended. The calls that it never finished ended with it.
 func (r *randomRun) collect(lines <-chan string, endedAt time.Time) {
+	r.stalls = append(r.stalls, &report{Begin: endedAt, End: time.Now()})
 	latest := map[string]*report{}
 	for len(lines) > 0 {
 		line := new(report)
@@ -197,11 +199,13 @@ func (r *randomRun) loseReplies(worker int) {
 	if r.proxies[worker] == nil {
 		return
 	}
+	began := time.Now()
 	r.proxies[worker].Swallow(true)
 	for range 20 {
 		r.takeStep()
 	}
 	r.proxies[worker].Swallow(false)
+	r.stalls = append(r.stalls, &report{Begin: began, End: time.Now()})
 }
 
 // failOver adds a job that leaves the idle connections of its worker read-only.
