@@ -91,7 +91,7 @@ func TestWorkersPublishBatchesPromptly(t *testing.T) {
 			worker := b.openMailer()
 			worker.start(worker.route(succeed, keepCounts), nil)
 		}
-		time.Sleep(time.Second)
+		passTime(time.Second)
 		expectWithin := func(limit time.Duration, last string) {
 			b.t.Helper()
 			start := time.Now()
@@ -103,12 +103,12 @@ func TestWorkersPublishBatchesPromptly(t *testing.T) {
 		m.cancel(members[0])
 		expectWithin(11*time.Second, unseen)
 
-		time.Sleep(5 * time.Second)
+		passTime(5 * time.Second)
 		last, _ := m.addBatch(Import.New("", ""), slices.Repeat([]jobs.Request{{Event: Export.New("", "")}}, 20)...)
 		expectWithin(time.Second, last)
 
 		last, members = m.addBatch(Import.New("", ""), tomorrow(""), jobs.Request{Event: Export.New("", "")})
-		time.Sleep(2 * time.Second)
+		passTime(2 * time.Second)
 		m.cancel(members[0])
 		expectWithin(2*time.Second, last)
 	})

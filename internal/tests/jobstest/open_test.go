@@ -82,6 +82,12 @@ func inFakeTime(t *testing.T, test func(*testbed)) {
 	synctest.Test(t, func(t *testing.T) { test(newTestbed(t, "sqlite")) })
 }
 
+// passTime works only within inFakeTime.
+func passTime(duration time.Duration) {
+	time.Sleep(duration)
+	synctest.Wait()
+}
+
 func reject(context.Context, *rheo.Delivery, string) error { return rheo.Reject(errBusy) }
 
 func TestOpenCreatesWhatIsMissingAndChangesNothingElse(t *testing.T) {
@@ -211,7 +217,7 @@ func TestRunAddsPeriodicJobs(t *testing.T) {
 			synctest.Wait()
 			m.Repeat("late", rheo.Every(20*time.Second), jobs.WithPriority(Import.New("", ""), jobs.Low))
 		}
-		time.Sleep(65 * time.Second)
+		passTime(65 * time.Second)
 		expect(b.t, fmt.Sprint(exports.Load(), imports.Load()), "6 3")
 	})
 }

@@ -90,7 +90,7 @@ func TestUrgentJobStartsBehindABacklog(t *testing.T) {
 					return nil
 				}), nil)
 				for _, priority := range []jobs.Priority{jobs.High, jobs.Normal, jobs.High} {
-					time.Sleep(403 * time.Millisecond)
+					passTime(403 * time.Millisecond)
 					insertedAt := time.Now()
 					m.add(jobs.WithPriority(Import.New("customer-1", ""), priority))
 					if wait := receive(b.t, starts).Sub(insertedAt); wait > 100*time.Millisecond {
@@ -142,10 +142,9 @@ func TestLimitedClassGetsItsWorkersAndLeavesTheRest(t *testing.T) {
 			}
 			return low.workFor(time.Second, nil)(ctx, d, args)
 		}, succeed), &rheo.ConsumerOptions{Concurrency: 5})
-		time.Sleep(2500 * time.Millisecond)
+		passTime(2500 * time.Millisecond)
 		m.addMany(20, jobs.High)
-		time.Sleep(20 * time.Second)
-		synctest.Wait()
+		passTime(20 * time.Second)
 		expect(b.t, fmt.Sprint(&high, ", ", high.peak, " at once"), "20 high, 2 at once")
 		if total := len(high.started) + len(low.started); total < 105 {
 			b.t.Errorf("five workers have started %d jobs of a second in 22.5 seconds", total)
@@ -162,7 +161,7 @@ func TestBusyProcessLeavesJobsToAnIdleOne(t *testing.T) {
 		waitFor(b.t, "2 normal", busyLog.String)
 		busy.addMany(3, jobs.High)
 		busy.addMany(3, jobs.Low)
-		time.Sleep(3 * time.Second)
+		passTime(3 * time.Second)
 		for _, stream := range []string{"mail:high", "mail:low"} {
 			info, err := busy.client.Stream(stream).Group("workers").Info(b.t.Context())
 			must(b.t, err)
@@ -180,7 +179,7 @@ func TestDiagnosisExplainsAStarvedClass(t *testing.T) {
 		m.addMany(100, jobs.High)
 		m.addMany(20, jobs.Low)
 		m.start(m.route(new(workLog).workFor(time.Second, nil), succeed), &rheo.ConsumerOptions{Concurrency: 1})
-		time.Sleep(50 * time.Second)
+		passTime(50 * time.Second)
 		info, err := m.client.Stream("mail:low").Group("workers").Info(b.t.Context())
 		must(b.t, err)
 		states, err := diagnosis.Reader{Client: m.client}.Read(b.t.Context(), info)
@@ -205,7 +204,7 @@ func TestWorkerFollowsTheClassesOfOtherProcesses(t *testing.T) {
 		newer.awaitStatus(newer.add(jobs.WithPriority(Export.New("", ""), jobs.High)), jobs.Succeeded)
 
 		must(b.t, newer.client.Stream("mail:high").Delete(ctx))
-		time.Sleep(time.Minute)
+		passTime(time.Minute)
 		old.awaitStatus(old.add(Export.New("", "")), jobs.Succeeded)
 		must(b.t, consumer.Health().Err)
 		expect(b.t, consumer.Health().Stream, "mail")

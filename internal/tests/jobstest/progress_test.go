@@ -64,13 +64,13 @@ func TestProgressIsFreshAndCheap(t *testing.T) {
 		m.drain(m.route(func(ctx context.Context, _ *rheo.Delivery, _ string) error {
 			for i := range 5000 {
 				jobs.SetProgress(ctx, fmt.Sprint(i))
-				time.Sleep(time.Millisecond)
+				passTime(time.Millisecond)
 				var shown int
 				if _, _ = fmt.Sscan(m.job(id).Progress, &shown); i-shown > 1000 {
 					return rheo.Reject(fmt.Errorf("the job shows %d at %d", shown, i))
 				}
 			}
-			time.Sleep(10 * time.Second) // without news
+			passTime(10 * time.Second) // without news
 			return nil
 		}, succeed), nil)
 		expect(b.t, fmt.Sprint(m.job(id).Status, m.job(id).Error), "succeeded")

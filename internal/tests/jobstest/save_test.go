@@ -25,7 +25,7 @@ func TestWorkerMovesOnButTheAcknowledgementWaitsForTheSave(t *testing.T) {
 			runs.Add(1)
 			return nil
 		}, &rheo.ConsumerOptions{Concurrency: 1})
-		time.Sleep(2 * time.Minute)
+		passTime(2 * time.Minute)
 		expect(b.t, b.describe(stuck)+", "+b.describe(next), "running/1, succeeded/1")
 		b.awaitGroup("1 unfinished, 0 dead")
 		b.exec("DROP TRIGGER refuse")
