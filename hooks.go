@@ -49,7 +49,8 @@ func init() {
 		IsStrict:         func(d *Delivery) bool { return settingsOf(d).isStrict.Load() },
 		IsAckedTx:        func(d *Delivery) bool { return d.held != nil && d.held.IsAckedTx() },
 		IsRefusal:        func(err error) bool { return errors.As(err, new(*refusalError)) },
-		FreeWorker:       func(d *Delivery) { d.held.FreeWorker() },
+		FreeWorker:       func(d *Delivery) { d.held.Worker.ReleasePermit() },
+		SetTimeout:       func(d *Delivery, timeout time.Duration) { d.held.Worker.SetTimeout(d.held, timeout) },
 		SetCompanion:     (*Consumer).setCompanion,
 		NewQueueConsumer: func(queue storehook.Queue[DrainResult, Health]) *Consumer { return &Consumer{queue: queue} },
 	}

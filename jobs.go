@@ -25,6 +25,10 @@ type JobTable struct {
 	Group string `json:"group"`
 	// ClassOf is set if the stream holds one priority class of a queue, and names the queue's own stream.
 	ClassOf string `json:"class_of,omitempty"`
+	// RaisedFrom and RaisedTo are set if a job's policy has raised the group's MaxAttempts. For as long as that is RaisedTo,
+	// the types without such a policy get RaisedFrom attempts.
+	RaisedFrom int `json:"raised_from,omitempty"`
+	RaisedTo   int `json:"raised_to,omitempty"`
 }
 
 // groupJobs is the rows of one group.

@@ -20,10 +20,11 @@ import (
 // companion is what a table adds to the consumer of one class. It implements [storehook.Companion].
 type companion struct {
 	*queue
-	consumer  *rheo.Consumer
-	inPool    *consumer.Class
-	batches   *batchWatcher
-	isRunning atomic.Bool
+	consumer     *rheo.Consumer
+	inPool       *consumer.Class
+	batches      *batchWatcher
+	isRunning    atomic.Bool
+	hasOneWorker bool
 
 	// These are set only for a table from Open.
 	maxAge         atomic.Int64 // the stream's
@@ -64,58 +65,16 @@ func (c *companion) findStream(ctx context.Context) (*jobtable.Stream, error) {
 	return stream, err
 }
 
-// call is what the table's consumer and the handlers from Handle tell each other about one delivery.
-type call struct {
-	consumer *companion
-	hasRow   atomic.Bool // a handler from Handle has taken care of the row
-
-	// A job's success is saved only after the user's middleware has returned, so that the worker can start its next job
-	// meanwhile. The event stays in flight until then.
-	mu       sync.Mutex
-	unsaved  *run
-	hasEnded bool // middleware may return while the handler is still running
-}
-
-// postpone reports whether the consumer will save the run's success.
-func (c *call) postpone(r *run) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.hasEnded || c.unsaved != nil {
-		return false
-	}
-	c.unsaved = r
-	return true
-}
-
-// end returns the run that has yet to be saved, or nil.
-func (c *call) end() *run {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	r := c.unsaved
-	c.unsaved = nil
-	c.hasEnded = true
-	return r
-}
-
-func (c *call) hasUnsaved() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.unsaved != nil
-}
-
-// callKey is the key of the *call in the contexts of a table's consumer.
-type callKey struct{}
-
 // Handle saves a postponed success, whatever the middleware has made of it.
 func (c *companion) Handle(ctx context.Context, d *rheo.Delivery, next func(context.Context, *rheo.Delivery) error) (err error) {
 	batchID := d.Metadata[batchEntry]
-	state := &call{consumer: c}
+	c.restoreTimeout(d)
+	state := &call{consumer: c, ctx: ctx}
 	isUnended := true // next may call runtime.Goexit or panic
 	defer func() {
-		if r := state.end(); r != nil {
+		if save := state.end(); save != nil {
 			rheohook.Jobs.FreeWorker(d)
-			saveErr := r.saveSuccess(ctx)
-			err = cmp.Or(err, saveErr)
+			err = cmp.Or(err, save())
 		}
 		if isUnended || err != nil {
 			c.unended.add(&d.Event)

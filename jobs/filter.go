@@ -51,6 +51,7 @@ func (a *Admin) selectJobs(ctx context.Context, filter *Filter, isForChange bool
 }
 
 func (a *Admin) listSources(ctx context.Context, filter *Filter) (sources []jobtable.Source, err error) {
+	awaitPostponed(ctx)
 	infos, err := a.client.Streams(store.AllowPending(ctx))
 	if err != nil {
 		return nil, err

@@ -20,8 +20,8 @@ import (
 // By the time the policy's OnLastFailure is called, the job is [Failed] and its key is free. The function isn't called
 // for a cancelled job, or for one whose payload can't be decoded. A job's last attempt is final even during an outage, as with any policy that has the function.
 //
-// A success is saved just after your middleware has returned, while the worker is starting its next job. Unique jobs and
-// those that acknowledge in a transaction are saved before that.
+// So that the worker can start its next job meanwhile, the handler may return a success before the row has it. The event is
+// acknowledged only after the save, and middleware that passes its context to [Table.Get] or an [Admin] waits for it too.
 //
 // A delivery from another stream or group has no row, so it only calls work with the policy. That lets you test the
 // handler with rheotest.Handle and rheotest.HandleIn, for which the table may be nil.
@@ -51,7 +51,7 @@ func (h *typeHandler) handle(ctx context.Context, d *rheo.Delivery, work rheo.Ha
 	state, isInConsumer := ctx.Value(callKey{}).(*call)
 	if isInConsumer {
 		state.hasRow.Store(true)
-		state.consumer.completePolicy(&policy)
+		state.consumer.fitLimits(d, &policy)
 	}
 	q := h.classes.find(d.Stream)
 	isOwn := q != nil && d.Group == q.group.Name()
@@ -61,11 +61,10 @@ func (h *typeHandler) handle(ctx context.Context, d *rheo.Delivery, work rheo.Ha
 			rheo.ErrInvalid, d.Group, d.Stream)
 	case !isOwn:
 		return rheohook.Jobs.ApplyPolicy(&policy, work)(context.WithValue(ctx, runKey{}, new(run)), d)
-	case isInConsumer && state.hasUnsaved(): // middleware has called us again after a success
-		return nil
 	case !rheohook.Jobs.IsStrict(d): // a strict group has no last failure, and warns of a policy that expects one
 		policy.OnLastFailure = saveLastFailure(policy.OnLastFailure)
 	}
+	awaitPostponed(ctx) // middleware may call us again
 	batchID := d.Metadata[batchEntry]
 	err := q.handleJob(ctx, d, rheohook.Jobs.ApplyPolicy(&policy, work))
 	if !isInConsumer && batchID != "" { // nobody else would

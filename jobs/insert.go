@@ -88,6 +88,7 @@ func (t *Table[X]) InsertMany(ctx context.Context, requests []Request) ([]Insert
 }
 
 // InsertManyTx is like [Table.InsertMany], but runs in your transaction, as [Table.InsertTx] does. Roll back if it fails.
+// On MySQL at REPEATABLE READ, inserting hundreds of unique jobs can make unrelated unique jobs wait until you commit.
 func (t *Table[X]) InsertManyTx(ctx context.Context, tx X, requests []Request) ([]Inserted, error) {
 	jobs, err := t.classes.prepareJobs(requests, "")
 	if err != nil || len(jobs) == 0 {

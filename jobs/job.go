@@ -81,6 +81,7 @@ func newNotFoundError(id string) error {
 
 // findRow returns nil unless one of this store's streams has the job, or no stream has claimed it.
 func (q *queue) findRow(ctx context.Context, id string, detail jobtable.Detail) (found *jobtable.Row, err error) {
+	awaitPostponed(ctx)
 	rows, err := q.table.Find(ctx, detail, id)
 	r := rows[id]
 	if r == nil || r.StreamID == q.known.Load().ID || r.StreamID == "" {

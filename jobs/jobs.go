@@ -248,6 +248,7 @@ func (t *Table[X]) Stream() *rheo.Stream { return t.queue.stream }
 
 // listSources returns the streams of this store that share the table.
 func (q *queue) listSources(ctx context.Context) ([]jobtable.Source, error) {
+	awaitPostponed(ctx)
 	infos, err := q.stream.Client().Streams(store.AllowPending(ctx))
 	var sources []jobtable.Source
 	for i := range infos {

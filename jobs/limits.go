@@ -9,13 +9,15 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/store"
 )
 
 // A policy can only tighten the limits of its group and consumer. A queue from Open therefore raises those to the highest
-// of its policies, and gives the former limits to the policies that have none of their own.
+// of its policies, and applies the former limits to the other types. The group's limit is shared by all processes and
+// outlasts them, so the stream records its former value.
 
 // highestPolicy has the highest attempts and timeout that Handle has seen, each 0 if no policy sets it.
 type highestPolicy struct {
@@ -63,31 +65,36 @@ func raiseTimeout(options *rheo.ConsumerOptions, highest time.Duration) (former 
 	return former
 }
 
-// raiseAttempts is called regularly, because a starting process with older policies can lower the limit again. A limit
-// that equals the highest policy has probably been raised before, so the former one is taken to be the default.
-func (c *companion) raiseAttempts(ctx context.Context, highest int) error {
-	if highest == 0 {
+// raiseAttempts is called regularly, because a starting process can lower the limit again.
+func (c *companion) raiseAttempts(ctx context.Context, record jobtable.Queue, highest int) error {
+	if highest == 0 && record.RaisedTo == 0 {
 		return nil
 	}
 	info, err := c.group.Info(store.AllowPending(ctx))
 	if err != nil || info.Config.StrictOrder {
 		return err
 	}
-	stored := countAttempts(info.Config.MaxAttempts)
-	if stored > highest {
-		c.formerAttempts.Store(0)
+	stored := info.Config.MaxAttempts
+	isTooLow := countAttempts(stored) < highest
+	switch {
+	case stored == record.RaisedTo:
+	case isTooLow:
+		record.RaisedFrom = stored
+	default: // somebody has chosen this limit for all types
+		record.RaisedFrom = 0
+	}
+	c.formerAttempts.Store(int64(record.RaisedFrom))
+	if !isTooLow {
 		return nil
 	}
-	if stored == highest {
-		c.formerAttempts.CompareAndSwap(0, int64(min(stored, changes.DefaultMaxAttempts)))
-		return nil
-	}
-	c.formerAttempts.Store(int64(stored))
-	config := &rheo.GroupConfig{MaxAttempts: highest}
+	record.RaisedTo = highest
 	if highest == endlessAttempts {
-		config.MaxAttempts = -1
+		record.RaisedTo = -1
 	}
-	_, err = c.stream.EnsureGroup(ctx, c.group.Name(), config)
+	err = c.pool.RecordQueue(ctx, c.stream.Name(), record)
+	if err == nil {
+		_, err = c.stream.EnsureGroup(ctx, c.group.Name(), &rheo.GroupConfig{MaxAttempts: record.RaisedTo})
+	}
 	if errors.Is(err, rheo.ErrRefused) { // the jobs can run nevertheless
 		c.warn(ctx, "cannot raise the group's MaxAttempts to that of the highest policy", err)
 		return nil
@@ -95,8 +102,24 @@ func (c *companion) raiseAttempts(ctx context.Context, highest int) error {
 	return err
 }
 
-// completePolicy fills in the limits that the consumer would have had.
-func (c *companion) completePolicy(policy *rheo.Policy) {
+// restoreTimeout gives a delivery the HandlerTimeout that the consumer would have had, so that a handler that hangs is
+// replaced as soon as without the longer policies.
+func (c *companion) restoreTimeout(d *rheo.Delivery) {
+	if c.formerTimeout > 0 {
+		rheohook.Jobs.SetTimeout(d, c.formerTimeout)
+	}
+}
+
+// fitLimits completes a type's policy, and gives the delivery the time that the policy asks for.
+func (c *companion) fitLimits(d *rheo.Delivery, policy *rheo.Policy) {
+	const margin = time.Second // lets the policy's timeout come first, whose error names the right setting
 	policy.MaxAttempts = cmp.Or(policy.MaxAttempts, int(c.formerAttempts.Load()))
-	policy.Timeout = cmp.Or(policy.Timeout, c.formerTimeout)
+	switch {
+	case c.formerTimeout == 0:
+	case policy.Timeout < 0:
+		policy.Timeout = 0
+		rheohook.Jobs.SetTimeout(d, endlessTimeout)
+	case policy.Timeout > c.formerTimeout:
+		rheohook.Jobs.SetTimeout(d, min(policy.Timeout, endlessTimeout)+margin)
+	}
 }

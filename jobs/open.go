@@ -67,6 +67,11 @@ func open[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X
 	if err != nil {
 		return nil, err
 	}
+	for _, table := range info.JobTables {
+		if table.Group == groupName && table.RaisedTo == config.MaxAttempts && table.RaisedTo != 0 {
+			config.MaxAttempts = table.RaisedFrom // for new classes, which Run raises in its turn
+		}
+	}
 	q, err := openQueue(ctx, group, txs, options.tableName())
 	if err != nil {
 		return nil, err

@@ -8,8 +8,9 @@ import (
 )
 
 // Repeat registers a periodic job, which is added on a schedule for as long as [Table.Run] runs. Each occurrence runs once,
-// however many processes register it under the same name. [rheo.Stream.Repeat] describes the details, such as what happens
-// to occurrences during downtime. If the job is invalid, Run returns [rheo.ErrInvalid]. A drain ignores periodic jobs.
+// however many processes register it with the same name, key and priority. Changing one of those starts a second schedule,
+// so an occurrence around that deploy can run twice. [rheo.Stream.Repeat] has the details, such as what happens during
+// downtime. If the job is invalid, Run returns [rheo.ErrInvalid]. A drain ignores periodic jobs.
 func (t *Table[X]) Repeat(name string, times rheo.Recurrence, event rheo.Event) {
 	t.classes.periodic.add(func(ctx context.Context) error {
 		event := event

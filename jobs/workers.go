@@ -4,11 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/consumer"
 	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/internal/timing"
 )
@@ -33,7 +34,7 @@ func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptio
 	formerTimeout := raiseTimeout(&o, timeout)
 	pool := new(consumer.Pool)
 	for _, q := range t.classes.list() {
-		c := &companion{queue: q, batches: w.batches, formerTimeout: formerTimeout, inPool: pool.AddClass()}
+		c := &companion{queue: q, batches: w.batches, formerTimeout: formerTimeout, inPool: pool.AddClass(), hasOneWorker: o.Concurrency == 1}
 		c.consumer = rheo.NewConsumer(q.group, handler, &o)
 		rheohook.Jobs.SetCompanion(c.consumer, c, c.inPool)
 		w.companions = append(w.companions, c)
@@ -127,22 +128,31 @@ func (w *workers) prepare(ctx context.Context) (existing []*companion, err error
 		return nil, err
 	}
 	for _, c := range w.companions {
-		i := slices.IndexFunc(infos, func(info rheo.StreamInfo) bool { return info.Name == c.stream.Name() })
-		isRecorded := i >= 0 && slices.Contains(infos[i].JobTables, rheo.JobTable(c.asRecorded()))
+		record, maxAge, isRecorded := c.findRecord(infos)
+		c.maxAge.Store(int64(maxAge))
 		if !isRecorded && !c.isDeclared {
-			c.maxAge.Store(0)
 			continue
 		}
-		if i >= 0 {
-			c.maxAge.Store(int64(infos[i].Config.MaxAge))
-		}
-		err := c.raiseAttempts(ctx, w.highestAttempts)
+		err := c.raiseAttempts(ctx, record, w.highestAttempts)
 		if err != nil && !errors.Is(err, rheo.ErrNotFound) { // the consumer reports that
 			return nil, err
 		}
 		existing = append(existing, c)
 	}
 	return existing, nil
+}
+
+// findRecord returns what the queue's stream says about it.
+func (q *queue) findRecord(infos []rheo.StreamInfo) (record jobtable.Queue, maxAge time.Duration, isRecorded bool) {
+	for i := range infos {
+		for _, table := range infos[i].JobTables {
+			isOwn := table.Name == q.table.Name && table.Group == q.group.Name() && table.ClassOf == q.classOf
+			if isOwn && infos[i].Name == q.stream.Name() {
+				return jobtable.Queue(table), infos[i].Config.MaxAge, true
+			}
+		}
+	}
+	return q.asRecorded(), 0, false
 }
 
 // Health is that of the queue's own consumer, unless another class has trouble.

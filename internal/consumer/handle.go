@@ -105,7 +105,7 @@ func (r *Consumer) chooseDecision(ctx context.Context, err error, l *lease.Lease
 	if isCausedByShutdown(err, r.isStopping()) || isOtherEventGivenUp {
 		return lease.Decision{Outcome: store.Release}
 	}
-	hasTimedOut := d.Outcome == store.Retry && errors.Is(cause, r.timeout)
+	hasTimedOut := d.Outcome == store.Retry && errors.As(cause, new(*handlerTimeoutError))
 	if hasTimedOut && !strings.Contains(d.Reason, cause.Error()) { // err may say only "context canceled"
 		d.Reason = StoredReason(cause.Error() + ": " + d.Reason)
 	}

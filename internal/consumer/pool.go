@@ -20,7 +20,8 @@ import (
 // expect, so that it doesn't keep jobs from idle processes. And when a permit becomes free, a class lets the more urgent
 // ones that were waiting for room fetch first.
 //
-// A job gives up its permit before its success is saved, which is why a consumer in a pool has twice as many workers.
+// A job gives up its permit before its success is saved, which is why a consumer in a pool has twice as many workers,
+// unless its Concurrency is 1.
 
 // Pool is the semaphore of one queue. It is safe for concurrent use.
 type Pool struct {

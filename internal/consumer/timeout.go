@@ -33,6 +33,7 @@ const timeoutGrace = 10 * time.Second
 // handlerCall is a worker's current call. It is guarded by worker.mu.
 type handlerCall struct {
 	state   callState
+	timeout *handlerTimeoutError
 	cancel  context.CancelCauseFunc // cancels the handler's context
 	leases  []*lease.Lease          // reused for the next call
 	due     time.Time               // when the timer fires
@@ -57,9 +58,20 @@ func (w *worker) beginCall(cancel context.CancelCauseFunc, leases ...*lease.Leas
 	w.call.leases = append(w.call.leases[:0], leases...)
 	for _, l := range leases {
 		l.AfterAbandon = w.afterAbandon
-		l.FreeWorker = w.releasePermit
+		l.Worker = w
 	}
-	w.startTimer(w.run.timeout.after)
+	w.call.timeout = w.run.timeout
+	w.startTimer(w.call.timeout.after)
+}
+
+// SetTimeout implements [lease.Worker].
+func (w *worker) SetTimeout(l *lease.Lease, timeout time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.call.state == inTime && slices.Contains(w.call.leases, l) {
+		w.call.timeout = &handlerTimeoutError{after: timeout}
+		w.startTimer(timeout)
+	}
 }
 
 // startTimer requires w.mu.
@@ -91,10 +103,10 @@ func (w *worker) enforceTimeout() {
 			return
 		}
 		w.call.state = cancelled
-		w.call.cancel(w.run.timeout)
+		w.call.cancel(w.call.timeout)
 		w.startTimer(timeoutGrace)
 	case cancelled:
-		w.run.retryHanging(w.handling, w.call.leases)
+		w.run.retryHanging(w.handling, w.call.leases, w.call.timeout)
 		w.replace()
 	}
 }
@@ -134,12 +146,12 @@ func (w *worker) replaceExited() {
 	w.replace()
 }
 
-func (r *Consumer) retryHanging(ctx context.Context, leases []*lease.Lease) {
+func (r *Consumer) retryHanging(ctx context.Context, leases []*lease.Lease, timeout error) {
 	var taken []lease.Settlement
 	for _, l := range leases {
 		l.BlockLater() // later events must not overtake the retry
-		if l.TakeAway(r.timeout) {
-			retry := lease.Decision{Outcome: store.Retry, Reason: r.timeout.Error(), Delay: r.config.Load().retryDelay(l), IsBackoff: true}
+		if l.TakeAway(timeout) {
+			retry := lease.Decision{Outcome: store.Retry, Reason: timeout.Error(), Delay: r.config.Load().retryDelay(l), IsBackoff: true}
 			taken = append(taken, lease.Settlement{Lease: l, Decision: retry})
 		}
 	}

@@ -38,7 +38,7 @@ type Conn interface {
 	Run(ctx context.Context, access Access, statements ...Statement) error
 	// FindStream returns ErrNotFound if there is no such stream.
 	FindStream(ctx context.Context, name string) (*Stream, error)
-	// RecordQueue adds a queue to the stream's settings, unless they have it.
+	// RecordQueue adds a queue to the stream's settings. If they have it, it only stores a RaisedTo that is set.
 	RecordQueue(ctx context.Context, stream string, queue Queue) error
 }
 
@@ -152,7 +152,9 @@ func NameClass(queue, priority string) string { return queue + classSeparator + 
 
 // Queue is a group whose jobs are in a table. It converts to rheo.JobTable.
 type Queue struct {
-	Name    string `json:"name"` // the table's
-	Group   string `json:"group"`
-	ClassOf string `json:"class_of,omitempty"`
+	Name       string `json:"name"` // the table's
+	Group      string `json:"group"`
+	ClassOf    string `json:"class_of,omitempty"`
+	RaisedFrom int    `json:"raised_from,omitempty"`
+	RaisedTo   int    `json:"raised_to,omitempty"`
 }

@@ -59,6 +59,8 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, Stre
 	IsRefusal func(err error) bool
 	// FreeWorker lets the pool start its next job, although the delivery's handler has yet to return.
 	FreeWorker func(d *Delivery)
+	// SetTimeout replaces the HandlerTimeout for the delivery, counting from now.
+	SetTimeout func(d *Delivery, timeout time.Duration)
 	// SetCompanion makes a consumer that of one class of a job table.
 	SetCompanion func(c *Consumer, companion Companion[Delivery], class *consumer.Class)
 	// NewQueueConsumer returns a consumer that passes all calls to the queue.

@@ -38,8 +38,8 @@ type Lease struct {
 	// AfterAbandon arranges to call f if the consumer stops waiting for the event's handler, like context.AfterFunc. The
 	// worker sets it before it calls the handler, so it is nil for a receiver.
 	AfterAbandon func(f func()) (stop func() bool)
-	// FreeWorker is set along with it. It lets a pool start its next job before this event's handler has returned.
-	FreeWorker func()
+	// Worker is set along with it.
+	Worker Worker
 
 	marked leaseContext // used only by the worker that calls MarkContext
 
@@ -59,6 +59,14 @@ type Lease struct {
 	contexts contexts
 
 	isRenewalBehind atomic.Bool // the last renewal failed
+}
+
+// Worker is the goroutine that calls an event's handler.
+type Worker interface {
+	// ReleasePermit lets a pool start its next job before the handler has returned.
+	ReleasePermit()
+	// SetTimeout restarts the HandlerTimeout of the lease's call with another duration.
+	SetTimeout(l *Lease, timeout time.Duration)
 }
 
 // Permit lets an event's handler start while the group has limits.

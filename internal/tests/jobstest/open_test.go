@@ -184,6 +184,51 @@ func TestPoliciesRaiseTheLimitsOnlyForTheirOwnTypes(t *testing.T) {
 	}
 }
 
+func TestOtherTypesKeepTheirAttemptsAcrossDeploys(t *testing.T) {
+	for _, c := range []struct {
+		group    int
+		policies []int
+	}{{30, []int{30}}, {3, []int{10, 10}}, {3, []int{8, 5, 12}}, {3, []int{-1, 0}}} {
+		inFakeTime(t, func(b *testbed) {
+			b.openMailer().configure("mail", &rheo.GroupConfig{MaxAttempts: c.group, MaxRetryDelay: time.Second})
+			fail := func(context.Context, *rheo.Delivery, string) error { return errBusy }
+			for _, attempts := range c.policies {
+				m := b.openMailer(jobs.Low)
+				stop := m.start(rheo.Route(
+					jobs.Handle(m.Table, Export, fail, rheo.Policy{MaxAttempts: attempts}), jobs.Handle(m.Table, Import, fail, rheo.Policy{}),
+				), &rheo.ConsumerOptions{IgnoreOutages: true})
+				expect(b.t, m.awaitStatus(m.add(Import.New("", "")), jobs.Failed).Attempt, c.group)
+				stop()
+			}
+			m := b.openMailer(jobs.High)
+			m.start(m.route(fail, fail), &rheo.ConsumerOptions{IgnoreOutages: true})
+			expect(b.t, m.awaitStatus(m.add(jobs.WithPriority(Import.New("", ""), jobs.High)), jobs.Failed).Attempt, c.group)
+		})
+	}
+}
+
+func TestLongPolicyLeavesHangingHandlersOfOtherTypesTheirTimeout(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		m := b.openMailer()
+		mayEnd := make(chan struct{})
+		defer close(mayEnd)
+		hangOnce := func(_ context.Context, d *rheo.Delivery, _ string) error {
+			if d.Attempt == 1 {
+				<-mayEnd
+			}
+			return nil
+		}
+		m.start(rheo.Route(
+			jobs.Handle(m.Table, Export, new(workLog).workFor(time.Minute, nil), rheo.Policy{Timeout: -1}),
+			jobs.Handle(m.Table, Import, hangOnce, rheo.Policy{}),
+		), &rheo.ConsumerOptions{HandlerTimeout: time.Second})
+		hanging := m.add(Import.New("", ""))
+		long := m.add(Export.New("", ""))
+		passTime(30 * time.Second)
+		expect(b.t, fmt.Sprint(m.job(hanging).Status, " ", m.job(long).Status), "succeeded running")
+	})
+}
+
 func TestRunRaisesAttemptsThatAnotherProcessHasLowered(t *testing.T) {
 	inFakeTime(t, func(b *testbed) {
 		m := b.openMailer()
