@@ -4,6 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"flag"
+	"io"
+	"os"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -15,135 +18,229 @@ import (
 	"github.com/riverqueue/river/rivermigrate"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/bench/internal/cputime"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/jobs"
+	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
 var (
-	jobsFlag    = flag.Int("jobs", 3000, "jobs in each round of BenchmarkJobs")
+	jobsFlag    = flag.Int("jobs", 20_000, "jobs in the backlog of BenchmarkJobs")
 	workersFlag = flag.Int("job-workers", 100, "workers in BenchmarkJobs")
 )
 
-const jobCallers = 16
+const (
+	jobCallers    = 16
+	singleInserts = 3000
+	jobsInOneCall = 10_000
+)
 
-// jobQueue is a job table or River, with an empty database.
+// jobQueue is Rheo or River, with an empty database.
 type jobQueue struct {
 	insert func(ctx context.Context) error
+	// insertMany inserts n jobs with one call in a transaction, and commits. A zero time makes them due at once.
+	insertMany func(ctx context.Context, n int, at time.Time) error
 	// start runs workers that call handled for each job.
 	start func(handled func()) (stop func())
 	// isBusy reports whether a job has yet to be saved as finished.
-	isBusy func(left *bool) error
+	isBusy  func(left *bool) error
+	closers []io.Closer
 }
 
-// BenchmarkJobs inserts jobs one by one from 16 goroutines, and then works off that backlog with empty handlers. The job
-// table and River take turns, one round for each op, so run it with -benchtime 3x. It reports the medians.
+// jobServer opens queues, each of which has a database of its own.
+type jobServer struct {
+	pid       int // of the process that runs the SQL
+	openRheo  func() *jobQueue
+	openRiver func() *jobQueue // nil if River doesn't support the database
+}
+
+// jobMeasure prepares a queue, and returns the part that is timed together with its number of jobs.
+type jobMeasure func(*testing.B, *jobQueue) (count int, run func())
+
+// BenchmarkJobs compares a job queue with River. The two take turns, one round for each op, so run it with -benchtime 3x.
+// It reports the medians, and the median of the rounds' ratios. The CPU time is the database's, which on SQLite is that
+// of the whole program. Select a database and a measure by name, as in -bench Jobs/postgres/backlog:
+//
+//	single   16 goroutines insert 3,000 jobs one by one
+//	many     one call inserts 10,000 jobs in a transaction
+//	delayed  the same, for jobs that are due in an hour
+//	backlog  workers with empty handlers work off as many jobs as -jobs says
 func BenchmarkJobs(b *testing.B) {
-	for _, c := range []struct {
-		name                 string
-		openTable, openRiver func(*testing.B) *jobQueue
-	}{
-		{"postgres", openTableOnPostgres, openRiverOnPostgres},
-		{"sqlite", openTableOnSQLite, openRiverOnSQLite},
-	} {
-		b.Run(c.name, func(b *testing.B) {
-			speeds := make(map[string][]float64)
-			measure := func(prefix string, q *jobQueue) {
-				speeds[prefix+"inserts/s"] = append(speeds[prefix+"inserts/s"], q.measureInserts(b))
-				speeds[prefix+"jobs/s"] = append(speeds[prefix+"jobs/s"], q.measureWork(b))
-			}
-			for b.Loop() {
-				measure("", c.openTable(b))
-				measure("River-", c.openRiver(b))
-			}
-			b.ReportMetric(0, "ns/op")
-			for unit, values := range speeds {
-				b.ReportMetric(middleOf(values), unit)
-			}
+	for _, db := range []struct {
+		name  string
+		start func(*testing.B) jobServer
+	}{{"postgres", startJobsOnPostgres}, {"sqlite", startJobsOnSQLite}, {"mariadb", startJobsOnMariaDB}} {
+		b.Run(db.name, func(b *testing.B) {
+			b.Run("single", func(b *testing.B) { compareQueues(b, db.start(b), prepareSingleInserts) })
+			b.Run("many", func(b *testing.B) { compareQueues(b, db.start(b), prepareOneCall(time.Time{})) })
+			b.Run("delayed", func(b *testing.B) { compareQueues(b, db.start(b), prepareOneCall(time.Now().Add(time.Hour))) })
+			b.Run("backlog", func(b *testing.B) { compareQueues(b, db.start(b), prepareBacklog) })
 		})
 	}
 }
 
-func (q *jobQueue) measureInserts(b *testing.B) float64 {
+func compareQueues(b *testing.B, server jobServer, prepare jobMeasure) {
 	b.Helper()
-	var callers sync.WaitGroup
-	start := time.Now()
-	for caller := range jobCallers {
-		callers.Go(func() {
-			for i := caller; i < *jobsFlag; i += jobCallers {
-				if err := q.insert(b.Context()); err != nil {
-					b.Error(err)
-					return
+	figures := make(map[string][]float64)
+	measure := func(prefix string, q *jobQueue) (speed float64) {
+		count, run := prepare(b, q)
+		cpuBefore := cputime.Measure(server.pid)
+		start := time.Now()
+		run()
+		speed = float64(count) / time.Since(start).Seconds()
+		cpu := cputime.Measure(server.pid) - cpuBefore
+		figures[prefix+"jobs/s"] = append(figures[prefix+"jobs/s"], speed)
+		figures[prefix+"cpu-µs/job"] = append(figures[prefix+"cpu-µs/job"], float64(cpu.Microseconds())/float64(count))
+		mustWork(b, closeAll(nil, q.closers...)) // so that vacuuming this database doesn't slow down the next round
+		return speed
+	}
+	for b.Loop() {
+		speed := measure("", server.openRheo())
+		if server.openRiver != nil {
+			figures["times-River"] = append(figures["times-River"], speed/measure("River-", server.openRiver()))
+		}
+	}
+	b.ReportMetric(0, "ns/op")
+	for unit, values := range figures {
+		b.ReportMetric(middleOf(values), unit)
+	}
+}
+
+func prepareSingleInserts(b *testing.B, q *jobQueue) (count int, run func()) {
+	b.Helper()
+	return singleInserts, func() {
+		var callers sync.WaitGroup
+		for caller := range jobCallers {
+			callers.Go(func() {
+				for i := caller; i < singleInserts; i += jobCallers {
+					if err := q.insert(b.Context()); err != nil {
+						b.Error(err)
+						return
+					}
 				}
-			}
-		})
+			})
+		}
+		callers.Wait()
+		if b.Failed() {
+			b.FailNow()
+		}
 	}
-	callers.Wait()
-	if b.Failed() {
-		b.FailNow()
+}
+
+func prepareOneCall(at time.Time) jobMeasure {
+	return func(b *testing.B, q *jobQueue) (count int, run func()) {
+		b.Helper()
+		mustWork(b, q.insertMany(b.Context(), 2, at)) // opens a connection
+		return jobsInOneCall, func() { mustWork(b, q.insertMany(b.Context(), jobsInOneCall, at)) }
 	}
-	return float64(*jobsFlag) / time.Since(start).Seconds()
 }
 
-func (q *jobQueue) measureWork(b *testing.B) float64 {
+func prepareBacklog(b *testing.B, q *jobQueue) (count int, run func()) {
 	b.Helper()
-	var handled sync.WaitGroup
-	handled.Add(*jobsFlag)
-	start := time.Now()
-	defer q.start(handled.Done)()
-	handled.Wait()
-	mustWork(b, pollWhile(b.Context(), q.isBusy))
-	return float64(*jobsFlag) / time.Since(start).Seconds()
+	for left := *jobsFlag; left > 0; left -= jobsInOneCall {
+		mustWork(b, q.insertMany(b.Context(), min(left, jobsInOneCall), time.Time{}))
+	}
+	return *jobsFlag, func() {
+		var handled sync.WaitGroup
+		handled.Add(*jobsFlag)
+		stop := q.start(handled.Done)
+		q.closers = slices.Insert(q.closers, 0, io.Closer(stopper(stop)))
+		handled.Wait()
+		mustWork(b, pollWhile(b.Context(), q.isBusy))
+	}
 }
 
-func openJobDatabase(b *testing.B) *database {
-	b.Helper()
-	url := testservers.OwnPostgres(b, "fsync=on", "synchronous_commit=on").URL("postgres")
-	db, err := openDatabase(b.Context(), func(context.Context) (string, error) { return url, nil })
-	mustWork(b, err)
-	b.Cleanup(func() { mustWork(b, db.Close()) })
-	return db
+type stopper func()
+
+func (stop stopper) Close() error {
+	stop()
+	return nil
 }
 
-func openJobFile(b *testing.B) *sql.DB {
+func startJobsOnPostgres(b *testing.B) jobServer {
 	b.Helper()
-	db, err := Modernc.open(b.TempDir())
-	mustWork(b, err)
-	b.Cleanup(func() { mustWork(b, db.Close()) })
-	return db
+	server := testservers.OwnPostgres(b, "fsync=on", "synchronous_commit=on")
+	open := func() *database {
+		db, err := openDatabase(b.Context(), func(context.Context) (string, error) { return server.URL("postgres"), nil })
+		mustWork(b, err)
+		return db
+	}
+	return jobServer{
+		pid: server.PID(),
+		openRheo: func() *jobQueue {
+			db := open()
+			store := pgstore.New(db.pool, nil)
+			mustWork(b, store.EnsureSchema(b.Context()))
+			return openTable(b, store, pgstore.NewTransactor(db.pool), store, db)
+		},
+		openRiver: func() *jobQueue {
+			db := open()
+			return openRiver(b, riverpgxv5.New(db.pool), pgstore.NewTransactor(db.pool), db)
+		},
+	}
 }
 
-func openTableOnPostgres(b *testing.B) *jobQueue {
+func startJobsOnSQLite(b *testing.B) jobServer {
 	b.Helper()
-	db := openJobDatabase(b)
-	store := pgstore.New(db.pool, nil)
-	b.Cleanup(func() { mustWork(b, store.Close()) })
-	mustWork(b, store.EnsureSchema(b.Context()))
-	return openTable(b, store, pgstore.NewTransactor(db.pool))
+	open := func() *sql.DB {
+		db, err := Modernc.open(b.TempDir())
+		mustWork(b, err)
+		return db
+	}
+	return jobServer{
+		pid: os.Getpid(),
+		openRheo: func() *jobQueue {
+			db := open()
+			db.SetMaxIdleConns(10)
+			store := sqlitestore.New(db, nil)
+			mustWork(b, store.EnsureSchema(b.Context()))
+			return openTable(b, store, sqlitestore.NewTransactor(db), store, db)
+		},
+		openRiver: func() *jobQueue {
+			db := open()
+			db.SetMaxOpenConns(1) // as the driver's documentation advises
+			return openRiver(b, riversqlite.New(db), sqlitestore.NewTransactor(db), db)
+		},
+	}
 }
 
-func openTableOnSQLite(b *testing.B) *jobQueue {
+func startJobsOnMariaDB(b *testing.B) jobServer {
 	b.Helper()
-	db := openJobFile(b)
-	db.SetMaxIdleConns(10)
-	store := sqlitestore.New(db, nil)
-	b.Cleanup(func() { mustWork(b, store.Close()) })
-	mustWork(b, store.EnsureSchema(b.Context()))
-	return openTable(b, store, sqlitestore.NewTransactor(db))
+	server := testservers.OwnMySQL(b)
+	return jobServer{
+		pid: server.PID(),
+		openRheo: func() *jobQueue {
+			db, err := openMySQL(b.Context(), func(context.Context) (string, error) { return server.DSN(""), nil })
+			mustWork(b, err)
+			store := mysqlstore.New(db.pool, nil)
+			mustWork(b, store.EnsureSchema(b.Context()))
+			return openTable(b, store, rheo.NewTransactor(db.pool, db.pool.BeginTx, nil), store, db)
+		},
+	}
 }
 
 var benchJob = rheo.NewType[riverArgs]("event")
 
-func openTable[X any](b *testing.B, store rheo.Store, txs rheo.Transactor[X]) *jobQueue {
+func openTable[X any](b *testing.B, store rheo.Store, txs rheo.Transactor[X], closers ...io.Closer) *jobQueue {
 	b.Helper()
-	stream, err := rheo.New(store, &rheo.Options{Logger: discardLogs()}).EnsureStream(b.Context(), "jobs", nil)
+	client := rheo.New(store, &rheo.Options{Logger: discardLogs()})
+	table, err := jobs.Open(b.Context(), client, txs, "jobs", nil)
 	mustWork(b, err)
-	group, err := stream.EnsureGroup(b.Context(), "workers", &rheo.GroupConfig{Ordering: rheo.OrderingNone})
-	mustWork(b, err)
-	table, err := jobs.New(b.Context(), group, txs, nil)
-	mustWork(b, err)
+	group := client.Stream("jobs").Group("workers")
 	return &jobQueue{
+		closers: closers,
+		insertMany: func(ctx context.Context, n int, at time.Time) error {
+			requests := make([]jobs.Request, n)
+			for i := range requests {
+				requests[i] = jobs.Request{Event: benchJob.New("", riverArgs{Payload: smallPayload}), At: at}
+			}
+			return txs.Run(ctx, func(tx X) error {
+				_, err := table.InsertManyTx(ctx, tx, requests)
+				return err
+			})
+		},
 		insert: func(ctx context.Context) error {
 			_, _, err := table.Insert(ctx, benchJob.New("", riverArgs{Payload: smallPayload}), 0)
 			return err
@@ -170,19 +267,7 @@ func openTable[X any](b *testing.B, store rheo.Store, txs rheo.Transactor[X]) *j
 	}
 }
 
-func openRiverOnPostgres(b *testing.B) *jobQueue {
-	b.Helper()
-	return openRiver(b, riverpgxv5.New(openJobDatabase(b).pool))
-}
-
-func openRiverOnSQLite(b *testing.B) *jobQueue {
-	b.Helper()
-	db := openJobFile(b)
-	db.SetMaxOpenConns(1) // as the driver's documentation advises
-	return openRiver(b, riversqlite.New(db))
-}
-
-func openRiver[X any](b *testing.B, driver riverdriver.Driver[X]) *jobQueue {
+func openRiver[X any](b *testing.B, driver riverdriver.Driver[X], txs rheo.Transactor[X], closers ...io.Closer) *jobQueue {
 	b.Helper()
 	migrator, err := rivermigrate.New(driver, &rivermigrate.Config{Logger: discardLogs()})
 	mustWork(b, err)
@@ -191,6 +276,18 @@ func openRiver[X any](b *testing.B, driver riverdriver.Driver[X]) *jobQueue {
 	writer, err := river.NewClient(driver, &river.Config{Logger: discardLogs()})
 	mustWork(b, err)
 	return &jobQueue{
+		closers: closers,
+		insertMany: func(ctx context.Context, n int, at time.Time) error {
+			params := make([]river.InsertManyParams, n)
+			options := &river.InsertOpts{ScheduledAt: at}
+			for i := range params {
+				params[i] = river.InsertManyParams{Args: riverArgs{Payload: smallPayload}, InsertOpts: options}
+			}
+			return txs.Run(ctx, func(tx X) error {
+				_, err := writer.InsertManyTx(ctx, tx, params)
+				return err
+			})
+		},
 		insert: func(ctx context.Context) error {
 			_, err := writer.Insert(ctx, riverArgs{Payload: smallPayload}, nil)
 			return err
