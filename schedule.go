@@ -70,26 +70,34 @@ func (s *Stream) Schedule(ctx context.Context, events ...ScheduledEvent) ([]Sche
 func (s *Stream) ScheduleTx(ctx context.Context, tx Tx, events ...ScheduledEvent) error {
 	bound, err := s.client.bindTx(ctx, tx)
 	if err == nil {
-		_, err = s.scheduleIn(ctx, bound, events)
+		_, err = s.scheduleWithIDs(ctx, bound, events, hasNewIDs(tx))
 	}
 	return s.wrapError("schedule in", err)
 }
 
-func (s *Stream) scheduleIn(ctx context.Context, in *backend, events []ScheduledEvent) (scheduled []ScheduledEvent, err error) {
+func (s *Stream) scheduleIn(ctx context.Context, in *backend, events []ScheduledEvent) ([]ScheduledEvent, error) {
+	return s.scheduleWithIDs(ctx, in, events, false)
+}
+
+// scheduleWithIDs doesn't look for the IDs in the log if areNew is true.
+func (s *Stream) scheduleWithIDs(ctx context.Context, in *backend, events []ScheduledEvent, areNew bool) (scheduled []ScheduledEvent, err error) {
 	if err := s.checkScheduling(ctx); err != nil {
 		return nil, err
 	}
 	err = s.withPartitions(ctx, in, func(partitions int) (err error) {
-		scheduled, err = s.scheduleEvents(ctx, in, partitions, events)
+		scheduled, err = s.scheduleEvents(ctx, in, partitions, events, areNew)
 		return err
 	})
 	return scheduled, err
 }
 
-func (s *Stream) scheduleEvents(ctx context.Context, in *backend, partitions int, events []ScheduledEvent) ([]ScheduledEvent, error) {
+func (s *Stream) scheduleEvents(ctx context.Context, in *backend, partitions int, events []ScheduledEvent, areIDsNew bool) ([]ScheduledEvent, error) {
 	prepared, withID, err := s.prepareScheduled(ctx, events, partitions)
 	if err != nil {
 		return nil, err
+	}
+	if areIDsNew {
+		withID = nil
 	}
 	logged, err := s.findLogged(ctx, in, withID)
 	if err != nil {

@@ -142,6 +142,11 @@ func addRows(ctx context.Context, tx jobtable.Tx, jobs []*newJob, streams map[*q
 	return inserted, nil
 }
 
+// newIDsTx implements [jobtable.NewIDsMarker].
+type newIDsTx struct{ rheo.Tx }
+
+func (newIDsTx) MarkNewIDs() {}
+
 func publishNew(ctx context.Context, tx jobtable.Tx, jobs []*newJob, inserted []Inserted) error {
 	var queues []*queue
 	due := make(map[*queue][]rheo.Event)
@@ -163,14 +168,15 @@ func publishNew(ctx context.Context, tx jobtable.Tx, jobs []*newJob, inserted []
 			due[q] = append(due[q], job.event)
 		}
 	}
+	marked := newIDsTx{tx.(rheo.Tx)}
 	for _, q := range queues {
 		for events := range slices.Chunk(delayed[q], store.MaxBatch) {
-			if err := q.stream.ScheduleTx(ctx, tx.(rheo.Tx), events...); err != nil {
+			if err := q.stream.ScheduleTx(ctx, marked, events...); err != nil {
 				return err
 			}
 		}
 		for events := range slices.Chunk(due[q], store.MaxBatch) {
-			if err := q.stream.AppendTx(ctx, tx.(rheo.Tx), events...); err != nil {
+			if err := q.stream.AppendTx(ctx, marked, events...); err != nil {
 				return err
 			}
 		}

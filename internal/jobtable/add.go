@@ -49,19 +49,6 @@ func checkStream(ctx context.Context, conn Conn, r *Row) error {
 	return err
 }
 
-// InsertAll is like Insert for rows whose IDs and unique keys all differ, and returns an ID for each. After an error,
-// some of the rows may have been added.
-func (t *Table) InsertAll(ctx context.Context, tx Tx, rows []*Row) (ids []string, err error) {
-	ids = make([]string, len(rows))
-	for i, r := range rows {
-		ids[i], err = t.Insert(ctx, tx, r)
-		if err != nil {
-			return nil, err
-		}
-	}
-	return ids, nil
-}
-
 // Remove undoes the insert of those of the rows that exist.
 func (t *Table) Remove(ctx context.Context, tx Tx, ids []string) error {
 	for some := range slices.Chunk(ids, ListSize) {
@@ -101,7 +88,9 @@ func (t *Table) addInTx(ctx context.Context, tx Tx, w *Write) (isAdded bool, twi
 // on MySQL the key stays locked, and elsewhere the unique index decides a race.
 func (t *Table) takeKey(ctx context.Context, tx Tx, r *Row) (twin string, err error) {
 	if t.dialect == MySQL {
-		return t.takeKeyOnMySQL(ctx, tx, r)
+		twins := make(twinsByKey)
+		err = t.takeKeysOnMySQL(ctx, tx, []*Row{r}, twins)
+		return twins[r.UniqueKey], err
 	}
 	ids, err := readValues[string](ctx, t, tx, "find_holder", r.UniqueKey)
 	if len(ids) == 0 || ids[0] == r.ID {

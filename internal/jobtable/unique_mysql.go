@@ -17,84 +17,134 @@ import (
 //
 // If no other connection is to be had, we do both in the transaction, which is still correct.
 
-// keyState is what the second table says about a key.
-type keyState struct {
-	holder string // the latest job that took the key, or ""
-	status string // the holder's, or "" if its row can't be seen
-	isHeld bool
+// takeKeysOnMySQL finds the twin of each row, or else locks its key and gives it to the row. It takes at most [ListSize]
+// rows, which must be sorted by key.
+func (t *Table) takeKeysOnMySQL(ctx context.Context, tx Tx, rows []*Row, twins twinsByKey) error {
+	if tx.IsUsers() {
+		running, err := t.prepareKeys(ctx, tx, listWantedKeys(rows))
+		if err != nil {
+			return err
+		}
+		twins.addAll(running)
+		rows = twins.dropDuplicates(rows)
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	var holders []holder
+	scan := func(rows Rows, h *holder) error { return rows.Scan(&h.key, &h.id) }
+	read := readInto(t.newStatement("read_locked_keys", appendList(nil, listWantedKeys(rows))...), &holders, scan)
+	if err := t.run(ctx, tx, Writing, t.newKeysWrite("lock_keys", rows), read); err != nil {
+		return err
+	}
+	holders = dropOwn(holders, rows)
+	held, err := t.keepHeld(ctx, tx, holders)
+	if err != nil {
+		return err
+	}
+	twins.addAll(held)
+	if len(held) == len(holders) { // lock_keys has taken the other keys
+		return nil
+	}
+	return t.run(ctx, tx, Writing, t.newKeysWrite("take_keys", twins.dropDuplicates(rows)))
 }
 
-func (t *Table) takeKeyOnMySQL(ctx context.Context, tx Tx, r *Row) (twin string, err error) {
-	if tx.IsUsers() {
-		twin, err = t.prepareKey(ctx, tx, r.UniqueKey)
-		if err != nil || twin != "" {
-			return twin, err
+// dropOwn leaves out the holders that are among the rows.
+func dropOwn(holders []holder, rows []*Row) []holder {
+	isOwn := make(map[string]bool, len(rows))
+	for _, r := range rows {
+		isOwn[r.ID] = true
+	}
+	return slices.DeleteFunc(holders, func(h holder) bool { return isOwn[h.id] })
+}
+
+func (t *Table) newKeysWrite(name string, rows []*Row) Statement {
+	values := make([][]any, len(rows))
+	for i, r := range rows {
+		values[i] = []any{r.UniqueKey, r.ID}
+	}
+	return t.newMultiRow(name, ", ", values)
+}
+
+// prepareKeys creates the keys' rows where there are none, and returns the twins that are running, which need no lock.
+func (t *Table) prepareKeys(ctx context.Context, tx Tx, keys []string) (running []holder, err error) {
+	// Creating the rows times out if another transaction has just created and locked one of them. The others are then
+	// still missing, so they get another attempt. Whatever remains is created by lock_keys.
+	const attempts = 3
+	var holders []holder
+	for range attempts {
+		var ok bool
+		holders, ok = t.findHoldersBeside(ctx, tx, keys)
+		missing := listMissingKeys(keys, holders)
+		if !ok || len(missing) == 0 {
+			break
+		}
+		createErr := tx.RunBeside(ctx, Writing, t.newMultiRow("create_keys", ", ", missing))
+		if createErr == nil || len(missing) == 1 {
+			break
 		}
 	}
-	var holders []string
-	read := readInto(t.newStatement("read_locked_key", r.UniqueKey), &holders, scanValue[string])
-	err = t.run(ctx, tx, Writing, t.newStatement("lock_key", r.UniqueKey, r.ID), read)
-	if err != nil || len(holders) == 0 || holders[0] == r.ID {
-		return "", err
-	}
-	isHeld, err := t.holdsLockedKey(ctx, tx, r.UniqueKey, holders[0])
-	if err != nil || isHeld {
-		return holders[0], err
-	}
-	_, err = t.exec(ctx, tx, "take_key", r.UniqueKey, r.ID)
-	return "", err
+	return t.dropReleased(ctx, tx, keepRunning(holders))
 }
 
-// prepareKey creates the key's row if there is none. If the twin is running, it returns the twin, which needs no lock.
-func (t *Table) prepareKey(ctx context.Context, tx Tx, key string) (twin string, err error) {
-	states, ok := t.readKeyBeside(ctx, tx, key)
-	if !ok {
-		return "", nil
+// listMissingKeys returns the rows of the statement create_keys.
+func listMissingKeys(keys []string, holders []holder) (missing [][]any) {
+	exists := make(map[string]bool, len(holders))
+	for _, h := range holders {
+		exists[h.key] = true
 	}
-	if len(states) == 0 {
-		_ = tx.RunBeside(ctx, Writing, t.newStatement("create_key", key)) // otherwise lock_key creates it
-		return "", nil
-	}
-	if !states[0].isHeld || states[0].status != Running {
-		return "", nil
-	}
-	hasLetGo, err := t.hasLetGo(ctx, tx, states[0].holder)
-	if err != nil || hasLetGo {
-		return "", err
-	}
-	return states[0].holder, nil
-}
-
-func (t *Table) readKeyBeside(ctx context.Context, tx Tx, key string) (states []keyState, ok bool) {
-	scan := func(rows Rows, s *keyState) error { return rows.Scan(&s.holder, &s.status, &s.isHeld) }
-	err := tx.RunBeside(ctx, Reading, readInto(t.newStatement("read_key", key), &states, scan))
-	return states, err == nil
-}
-
-// hasLetGo reports whether the transaction sees the job without its key, as it does after its own CompleteTx.
-func (t *Table) hasLetGo(ctx context.Context, tx Tx, id string) (bool, error) {
-	hasKey, err := readValues[bool](ctx, t, tx, "has_key", id)
-	return slices.Contains(hasKey, false), err
-}
-
-// holdsLockedKey reports whether the job that last took a key, which tx has locked, still has it.
-func (t *Table) holdsLockedKey(ctx context.Context, tx Tx, key, holder string) (bool, error) {
-	statement := "has_key" // our own transactions see the latest commit
-	if tx.IsUsers() {
-		statement = "lock_holder"
-		states, ok := t.readKeyBeside(ctx, tx, key)
-		if ok && len(states) > 0 && states[0].holder == holder { // and so it isn't a job of this transaction
-			if !states[0].isHeld {
-				return false, nil
-			}
-			hasLetGo, err := t.hasLetGo(ctx, tx, holder)
-			if err != nil || !hasLetGo {
-				return true, err
-			}
+	for _, key := range keys {
+		if !exists[key] {
+			missing = append(missing, []any{key})
 		}
 	}
-	hasKey, err := readValues[bool](ctx, t, tx, statement, holder)
-	return slices.Contains(hasKey, true), err
+	return missing
+}
+
+// keepHeld returns those of the jobs that still have their keys, which tx has locked.
+func (t *Table) keepHeld(ctx context.Context, tx Tx, holders []holder) (held []holder, err error) {
+	statement := "has_keys" // our own transactions see the latest commit
+	if tx.IsUsers() && len(holders) > 0 {
+		statement = "lock_holders"
+		held, holders, err = t.checkHoldersBeside(ctx, tx, holders)
+		if err != nil {
+			return nil, err
+		}
+	}
+	hasKey, err := t.readHasKey(ctx, tx, statement, holders)
+	for _, h := range holders {
+		if hasKey[h.id] {
+			held = append(held, h)
+		}
+	}
+	return held, err
+}
+
+// checkHoldersBeside is like keepHeld, but locks no job. It is unsure of those that the transaction may have changed, and
+// of all if it gets no connection.
+func (t *Table) checkHoldersBeside(ctx context.Context, tx Tx, holders []holder) (held, unsure []holder, err error) {
+	keys := make([]string, len(holders))
+	for i, h := range holders {
+		keys[i] = h.key
+	}
+	committed, _ := t.findHoldersBeside(ctx, tx, keys)
+	isFree := make(map[string]bool, len(committed)) // by ID, and without the jobs of this transaction
+	for _, h := range committed {
+		isFree[h.id] = !h.isHeld
+	}
+	for _, h := range holders {
+		hasFreedKey, isCommitted := isFree[h.id]
+		if isCommitted && !hasFreedKey {
+			held = append(held, h)
+		}
+	}
+	held, err = t.dropReleased(ctx, tx, held)
+	for _, h := range holders {
+		if !isFree[h.id] && !slices.Contains(held, h) {
+			unsure = append(unsure, h)
+		}
+	}
+	return held, unsure, err
 }
 
 // RemoveFreeKeys deletes the rows of MySQL's second table whose jobs have finished.

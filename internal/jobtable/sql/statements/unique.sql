@@ -1,4 +1,4 @@
--- The statements of unique.go and unique_mysql.go. read.sql explains the placeholders.
+-- The statements of add.go and unique_mysql.go. read.sql explains the placeholders.
 
 -- name: find_holder
 SELECT id FROM {table} WHERE unique_key = $1
@@ -9,7 +9,7 @@ SELECT id FROM {table} WHERE unique_key = $1
 -- waited for the lock, the ID is empty and the caller tries again. Above READ COMMITTED, a conflict could abort the
 -- transaction, so the statement only reports the level.
 WITH level AS (
-    SELECT current_setting('transaction_isolation') IN ('repeatable read', 'serializable') AS uses_snapshot
+    {:uses_snapshot}
 ), locked AS (
     SELECT id FROM {table} WHERE unique_key = $15::text AND status <> 'running' AND NOT (SELECT uses_snapshot FROM level)
     FOR NO KEY UPDATE
@@ -31,30 +31,39 @@ ROLLBACK TO SAVEPOINT rheo_job
 -- name: release_savepoint
 RELEASE SAVEPOINT rheo_job
 
--- name: read_key
--- Returns the job that last took a key, its status if it can be seen, and whether it still has the key.
-SELECT COALESCE(k.job_id, ''), COALESCE(j.status, ''), j.unique_key IS NOT NULL
-FROM {keys} k LEFT JOIN {table} j {use PRIMARY} ON j.id = k.job_id WHERE k.unique_key = $1
+-- name: has_keys
+SELECT id, unique_key IS NOT NULL FROM {table} {use PRIMARY} WHERE id IN ({list})
 
--- name: create_key
-INSERT IGNORE INTO {keys} (unique_key) VALUES ($1)
+-- name: lock_holders
+{:has_keys} FOR UPDATE
 
--- name: lock_key
--- Also takes the key for the job $2, if no job has had it.
-INSERT INTO {keys} (unique_key, job_id) VALUES ($1, $2) ON DUPLICATE KEY UPDATE job_id = COALESCE(job_id, $2)
+-- name: find_holders_mysql
+-- Returns the job that last took each key, its status if it can be seen, and whether it still has the key.
+SELECT k.unique_key, COALESCE(k.job_id, ''), COALESCE(j.status, ''), j.unique_key IS NOT NULL
+FROM {keys} k {use PRIMARY} LEFT JOIN {table} j {use PRIMARY} ON j.id = k.job_id WHERE k.unique_key IN ({list})
 
--- name: read_locked_key
+-- name: create_keys
+INSERT IGNORE INTO {keys} (unique_key) VALUES {rows}
+
+-- name: create_keys_row
+($1)
+
+-- name: lock_keys
+-- Also takes each key that no job has had.
+INSERT INTO {keys} (unique_key, job_id) VALUES {rows} ON DUPLICATE KEY UPDATE job_id = COALESCE(job_id, VALUES(job_id))
+
+-- name: lock_keys_row
+($1, $2)
+
+-- name: read_locked_keys
 -- A locking read sees past the snapshot of a REPEATABLE READ transaction.
-SELECT job_id FROM {keys} WHERE unique_key = $1 FOR UPDATE
+SELECT unique_key, job_id FROM {keys} {use PRIMARY} WHERE unique_key IN ({list}) FOR UPDATE
 
--- name: has_key
-SELECT unique_key IS NOT NULL FROM {table} WHERE id = $1
+-- name: take_keys
+INSERT INTO {keys} (unique_key, job_id) VALUES {rows} ON DUPLICATE KEY UPDATE job_id = VALUES(job_id)
 
--- name: lock_holder
-{:has_key} FOR UPDATE
-
--- name: take_key
-UPDATE {keys} SET job_id = $2 WHERE unique_key = $1
+-- name: take_keys_row
+{:lock_keys_row}
 
 -- name: list_free_keys
 SELECT k.unique_key FROM {keys} k LEFT JOIN {table} j ON j.id = k.job_id
