@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -170,7 +171,7 @@ func publishNew(ctx context.Context, tx jobtable.Tx, jobs []*newJob, inserted []
 	}
 	marked := newIDsTx{tx.(rheo.Tx)}
 	for _, q := range queues {
-		for events := range slices.Chunk(delayed[q], store.MaxBatch) {
+		for events := range splitScheduled(delayed[q]) {
 			if err := q.stream.ScheduleTx(ctx, marked, events...); err != nil {
 				return err
 			}
@@ -182,6 +183,26 @@ func publishNew(ctx context.Context, tx jobtable.Tx, jobs []*newJob, inserted []
 		}
 	}
 	return nil
+}
+
+// splitScheduled yields chunks that fit into a statement, because PostgreSQL schedules all events of a call with one.
+func splitScheduled(events []rheo.ScheduledEvent) iter.Seq[[]rheo.ScheduledEvent] {
+	const (
+		maxEvents = 500
+		maxBytes  = 4 << 20
+	)
+	return func(yield func([]rheo.ScheduledEvent) bool) {
+		for rest := events; len(rest) > 0; {
+			n := 0
+			for bytes := 0; n < min(len(rest), maxEvents) && bytes < maxBytes; n++ {
+				bytes += len(rest[n].Payload)
+			}
+			if !yield(rest[:n]) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
 }
 
 // followRecreation returns the stream that now has the queue's name, to which an append would go as well.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"iter"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -113,22 +114,36 @@ func (t *Table) addRows(ctx context.Context, tx Tx, rows []*Row) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	if t.dialect == MySQL {
-		return t.run(ctx, tx, Writing, t.newMultiRow("add", ", ", listAllValues(rows)))
-	}
-	return t.run(ctx, tx, Writing, t.newStatement("add_all", encodeList(listAllValues(rows))))
+	return t.run(ctx, tx, Writing, t.newInsert("add_all", rows))
 }
 
-func listAllValues(rows []*Row) [][]any {
+// newInsert returns a statement of insert.sql for rows that come from [Table.NewRow]. MySQL has no unique index, and so needs
+// only one kind of statement.
+func (t *Table) newInsert(name string, rows []*Row) Statement {
+	if t.dialect != MySQL {
+		return t.newStatement(name, encodeRows(rows), rows[0].UpdatedAt)
+	}
 	values := make([][]any, len(rows))
 	for i, r := range rows {
 		values[i] = r.listNewValues()
 	}
-	return values
+	return t.newMultiRow("add", ", ", values)
 }
 
-func encodeList[T any](values []T) string {
-	encoded, _ := json.Marshal(values) // strings and numbers can always be encoded
+// encodeRows writes the numbers as strings, which PostgreSQL parses faster.
+func encodeRows(rows []*Row) string {
+	values := make([][]string, len(rows))
+	for i, r := range rows {
+		values[i] = []string{
+			r.ID, r.StreamID, r.Stream, r.Group, r.Type, r.Key, r.eventID, r.Args, r.Metadata, r.Status, r.UniqueKey,
+			strconv.FormatInt(r.eventTime, 10), strconv.FormatInt(r.RunAt, 10), r.queueID, r.BatchID,
+		}
+	}
+	return encodeList(values)
+}
+
+func encodeList[T string | []string](values []T) string {
+	encoded, _ := json.Marshal(values) // strings can always be encoded
 	return string(encoded)
 }
 
@@ -161,8 +176,11 @@ func (h holder) isRunning() bool { return h.isHeld && h.status == Running }
 
 // addUnique lets the unique index refuse the duplicates, and returns their twins.
 func (t *Table) addUnique(ctx context.Context, tx Tx, name string, rows []*Row) (twins []holder, err error) {
+	if len(rows) == 0 {
+		return nil, nil
+	}
 	var addedIDs []string
-	err = t.run(ctx, tx, Writing, readInto(t.newStatement(name, encodeList(listAllValues(rows))), &addedIDs, scanValue[string]))
+	err = t.run(ctx, tx, Writing, readInto(t.newInsert(name, rows), &addedIDs, scanValue[string]))
 	if err != nil || len(addedIDs) == len(rows) {
 		return nil, err
 	}

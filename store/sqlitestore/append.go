@@ -3,6 +3,7 @@ package sqlitestore
 import (
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/rheo-go/rheo"
@@ -178,35 +179,45 @@ func (a *appendCall) insertAdded(ctx context.Context, tx *transaction) (inserted
 }
 
 func (a *appendCall) insertRows(ctx context.Context, tx *transaction, rows []int) (inserted int64, err error) {
-	const (
-		columns      = 9
-		largePayload = 64 << 10
-	)
+	const columns = 9
 	names := batchNames
 	if a.stream.config.IndexKeys {
 		names = indexedBatchNames
 	}
 	args := make([]any, 0, columns*min(len(rows), batchSizes[0]))
-	sizes := batchSizes
-	if slices.ContainsFunc(rows, func(i int) bool { return len(a.rows[i].payload) > largePayload }) {
-		sizes = []int{1} // limit memory, since the driver and SQLite each copy a statement's values
-	}
-	for _, size := range sizes {
-		for ; len(rows) >= size; rows = rows[size:] {
-			args = args[:0]
-			for _, i := range rows[:size] {
-				r := &a.rows[i]
-				args = append(args, a.stream.placeOf(r.partition, a.sequences[i]), a.stream.id, a.stream.logOf(r.partition),
-					r.id, r.timestamp, r.key, r.class, r.metadata, string(r.payload))
-			}
-			n, err := tx.write(ctx, names[size], args...)
-			if err != nil {
-				return inserted, err
-			}
-			inserted += n
+	for from, to := range splitIntoBatches(len(rows), a.rows) {
+		args = args[:0]
+		for _, i := range rows[from:to] {
+			r := &a.rows[i]
+			args = append(args, a.stream.placeOf(r.partition, a.sequences[i]), a.stream.id, a.stream.logOf(r.partition),
+				r.id, r.timestamp, r.key, r.class, r.metadata, string(r.payload))
 		}
+		n, err := tx.write(ctx, names[to-from], args...)
+		if err != nil {
+			return inserted, err
+		}
+		inserted += n
 	}
 	return inserted, nil
+}
+
+// splitIntoBatches yields the bounds of the statements that insert count of the rows. Each has one of the batchSizes.
+func splitIntoBatches(count int, rows []eventRow) iter.Seq2[int, int] {
+	const largePayload = 64 << 10
+	return func(yield func(from, to int) bool) {
+		sizes := batchSizes
+		if slices.ContainsFunc(rows, func(r eventRow) bool { return len(r.payload) > largePayload }) {
+			sizes = []int{1} // limit memory, since the driver and SQLite each copy a statement's values
+		}
+		from := 0
+		for _, size := range sizes {
+			for ; count-from >= size; from += size {
+				if !yield(from, from+size) {
+					return
+				}
+			}
+		}
+	}
 }
 
 func (a *appendCall) deleteInserted(ctx context.Context, tx *transaction) error {

@@ -39,14 +39,21 @@ func (s *sqliteStore) Schedule(ctx context.Context, r store.ScheduleRequest, eve
 	if err != nil {
 		return err
 	}
-	return s.changeSchedule(ctx, r, func(ctx context.Context, tx *transaction, st *stream) (err error) {
-		for i := 0; i < len(events) && err == nil; i++ {
-			e := &events[i]
-			row := &rows[i]
-			_, err = tx.write(ctx, "schedule",
-				st.id, e.Key, e.Name, e.At.UnixMicro(), e.Version, e.Partition, e.ID, row.timestamp, e.Type, row.metadata, string(row.payload))
+	return s.changeSchedule(ctx, r, func(ctx context.Context, tx *transaction, st *stream) error {
+		var args []any
+		for from, to := range splitIntoBatches(len(rows), rows) {
+			args = args[:0]
+			for i := from; i < to; i++ {
+				e := &events[i]
+				row := &rows[i]
+				args = append(args,
+					st.id, e.Key, e.Name, e.At.UnixMicro(), e.Version, e.Partition, e.ID, row.timestamp, e.Type, row.metadata, string(row.payload))
+			}
+			if _, err := tx.write(ctx, scheduleBatchNames[to-from], args...); err != nil {
+				return err
+			}
 		}
-		return err
+		return nil
 	})
 }
 

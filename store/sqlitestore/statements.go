@@ -52,16 +52,18 @@ func newStatements(prefix string) statements {
 	}
 	s.addBatches(batchNames)
 	s.addBatches(indexedBatchNames)
+	s.addBatches(scheduleBatchNames)
 	return s
 }
 
 // batchSizes lists the row counts for which there is an INSERT statement, largest first.
 var batchSizes = []int{50, 10, 1}
 
-// The INSERT statements by row count, for streams without and with IndexKeys.
+// The INSERT statements by row count, for streams without and with IndexKeys, and for scheduled events.
 var (
-	batchNames        = map[int]string{50: "insert-events-50", 10: "insert-events-10", 1: "insert-events"}
-	indexedBatchNames = map[int]string{50: "insert-indexed-events-50", 10: "insert-indexed-events-10", 1: "insert-indexed-events"}
+	batchNames         = map[int]string{50: "insert-events-50", 10: "insert-events-10", 1: "insert-events"}
+	indexedBatchNames  = map[int]string{50: "insert-indexed-events-50", 10: "insert-indexed-events-10", 1: "insert-indexed-events"}
+	scheduleBatchNames = map[int]string{50: "schedule-50", 10: "schedule-10", 1: "schedule"}
 )
 
 // addBatches derives the multi-row INSERT statements from the single-row one.

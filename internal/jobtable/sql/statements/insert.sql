@@ -2,18 +2,19 @@
 -- because the user's driver may have no arrays.
 
 -- name: new_rows_postgres
--- $1 has an array of Row.listNewValues for each row, in the order in which their keys must be locked.
-SELECT v->>0, v->>1, v->>2, v->>3, v->>4, v->>5, v->>6, v->>7, v->>8, v->>9, (v->10)::integer, v->>11, v->>12, '', (v->13)::boolean,
-    v->>14, (v->15)::boolean, (v->16)::bigint, (v->17)::bigint, (v->18)::integer, (v->19)::bigint, (v->20)::bigint, (v->21)::bigint,
-    (v->22)::bigint, v->>23, v->>24
-FROM jsonb_array_elements($1::text::jsonb) WITH ORDINALITY AS given (v, number) ORDER BY number
+-- $1 comes from encodeRows, and has the order in which the keys must be locked.
+SELECT {:new_values} FROM jsonb_array_elements($1::text::jsonb) WITH ORDINALITY AS given (v, number) ORDER BY number
 
 -- name: new_rows_sqlite
--- Without a condition, SQLite would take the ON of a conflict clause for that of a join.
-SELECT value->>0, value->>1, value->>2, value->>3, value->>4, value->>5, value->>6, value->>7, value->>8, value->>9, value->>10,
-    value->>11, value->>12, '', value->>13, value->>14, value->>15, value->>16, value->>17, value->>18, value->>19, value->>20,
-    value->>21, value->>22, value->>23, value->>24
-FROM json_each($1) WHERE TRUE
+-- Unless it is materialized, the row's text is built again for each column. Without a condition, SQLite would take the ON
+-- of a conflict clause for that of a join.
+WITH given AS MATERIALIZED (SELECT value AS v FROM json_each($1)) SELECT {:new_values} FROM given WHERE TRUE
+
+-- name: new_values
+-- A value for each of the columns in write.sql. Those that are the same for every new job aren't sent.
+v->>0, v->>1, v->>2, v->>3, v->>4, v->>5, v->>6, v->>7, v->>8, v->>9, 0, '', '', '',
+v->>10 <> '', NULLIF(v->>10, ''), FALSE, 0, 0, 0, 0, CAST(v->>11 AS bigint), CAST(v->>12 AS bigint), CAST($2 AS bigint),
+v->>13, v->>14
 
 -- name: add_all
 INSERT INTO {table} ({:columns}) {:new_rows}
