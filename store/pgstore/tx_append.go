@@ -81,7 +81,8 @@ type txEvent struct {
 	Payload   string            `json:"payload"`
 }
 
-// pieceEvents keeps the intermediate results of tx_append.sql within the default work_mem.
+// pieceEvents keeps the intermediate results of tx_append.sql within the default work_mem. Splitting an append costs a
+// savepoint, which only pays off for more than two pieces.
 const pieceEvents = 500
 
 // appendInPieces calls appendAll, once per piece if the append is large. If a piece fails, it rolls back the earlier
