@@ -418,6 +418,23 @@ func TestManyJobsLockOnlyTheTwinsThatAreNotRunning(t *testing.T) {
 	})
 }
 
+// The keys are all that the tables have, which tempts MySQL to scan them and to lock the gaps. They fit into one page,
+// because InnoDB also locks a gap when it splits a page that has locked rows.
+func TestManyJobsBlockNoOtherKey(t *testing.T) {
+	onDatabases(t, []string{"postgres", "mysql"}, func(b *testbed) {
+		q := b.openBulkQueue()
+		tx := q.begin(sql.LevelRepeatableRead)
+		for _, count := range []int{4, 4, 40, 40} {
+			q.insertIn(tx, requestUnique(numberKeys("", count)...))
+		}
+		other := q.begin(sql.LevelDefault)
+		q.insertIn(other, requestUnique(numberKeys("other", 20)...))
+		must(b.t, other.Commit())
+		must(b.t, tx.Commit())
+		expect(b.t, b.count("rheo_jobs"), 60)
+	})
+}
+
 func TestTwinThatStartsDuringManyInsertsIsNotBlocked(t *testing.T) {
 	onDatabases(t, []string{"postgres", "mysql"}, func(b *testbed) {
 		q := b.openBulkQueue()
@@ -499,7 +516,7 @@ func TestJobInsertsItsSuccessorAmongMany(t *testing.T) {
 func TestOverlappingCallsNeverDeadlock(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		t := b.t
-		q := b.openBulkQueue()
+		q := b.withPool("", 0).openBulkQueue() // at REPEATABLE READ, finding a recent twin takes a second connection
 		var runs, added atomic.Int64
 		worker := b.openApp()
 		b.run(worker, rheo.Route(worker.handle(Export, func(context.Context, *rheo.Delivery, string) error {
