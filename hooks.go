@@ -33,7 +33,7 @@ func init() {
 		ReadStreams:      (*Client).readStreams,
 		FindPool:         (*Client).findJobPool,
 		BindTx:           (*Client).bindJobTx,
-		PrepareEvent:     func(s *Stream, e *Event) error { return s.prepareEvent(e, 0, 1, nil) },
+		PrepareEvent:     func(s *Stream, e *Event) error { return s.prepareEvent(e, 0, 1, s.client.maxPayload, nil) },
 		CheckDueTime:     checkDueTime,
 		ParseFilter:      parseJobFilter,
 		Erase:            (*Stream).eraseCountingJobs,

@@ -17,7 +17,8 @@ import (
 //     handler that is about to start would otherwise write the data into a new row.
 //  2. Afterwards it empties the remaining rows that match, whose events were trimmed or erased earlier.
 //
-// A job that is waiting for its batch has no event yet, but may get one at any moment, so those rows are emptied first.
+// A job that is waiting for its batch has no event yet, but may get one at any moment, so those rows are emptied first,
+// in all of the queue's classes.
 //
 // Trouble with a table doesn't keep the events from being erased, and is reported at the end.
 
@@ -240,35 +241,28 @@ func (e *jobErasure) noteUnclaimed(table *jobtable.Table) {
 	}
 }
 
-// eraseInClasses repeats an erasure in the streams of a queue's priorities. A position would mean other events there.
-func (e *erasure) eraseInClasses(ctx context.Context, filter Filter) error {
-	s := e.stream
-	isOnPosition := func(c Condition) bool { return c.Field == "partition" || c.Field == "sequence" }
-	if len(e.jobs.stream.Queues) == 0 || slices.ContainsFunc(filter.Where, isOnPosition) {
-		return nil
+// beginInClasses returns an erasure for each of a queue's priorities, unless the filter names positions, which would mean
+// other events there.
+func (e *erasure) beginInClasses(ctx context.Context, info *StreamInfo, filter Filter) (classes []*erasure, err error) {
+	if slices.ContainsFunc(filter.Where, func(c Condition) bool { return c.Field == "partition" || c.Field == "sequence" }) {
+		return nil, nil
 	}
-	infos, err := s.client.readStreams(ctx, jobtable.NameClass(s.name, jobtable.High), jobtable.NameClass(s.name, jobtable.Low))
-	if err != nil {
-		return err
-	}
+	infos, err := e.stream.client.readClasses(ctx, info)
 	for i := range infos {
-		if describeForJobs(&infos[i]).ClassOf() != s.name {
-			continue
-		}
-		class := &erasure{stream: s.client.Stream(infos[i].Name)}
-		e.classes = append(e.classes, class)
-		if err := class.eraseInStream(ctx, filter); err != nil {
-			return fmt.Errorf("stream %q: %w", infos[i].Name, err)
-		}
+		s := e.stream.client.Stream(infos[i].Name)
+		classes = append(classes, &erasure{stream: s, streamID: infos[i].ID, jobs: s.beginJobErasure(ctx, &infos[i])})
 	}
-	return nil
+	e.classes = append(e.classes, classes...)
+	return classes, err
 }
 
-func (e *erasure) findJobsError() error {
-	if e.jobs == nil {
-		return nil
+// readClasses describes the streams of a queue's priorities.
+func (c *Client) readClasses(ctx context.Context, queue *StreamInfo) ([]StreamInfo, error) {
+	if len(queue.JobTables) == 0 {
+		return nil, nil
 	}
-	return e.jobs.err
+	infos, err := c.readStreams(ctx, jobtable.NameClass(queue.Name, jobtable.High), jobtable.NameClass(queue.Name, jobtable.Low))
+	return slices.DeleteFunc(infos, func(info StreamInfo) bool { return describeForJobs(&info).ClassOf() != queue.Name }), err
 }
 
 func (e *erasure) countJobs() (erased int64) {
@@ -292,6 +286,13 @@ func (s *Stream) deleteWithJobs(ctx context.Context) error {
 	}
 	if err != nil {
 		return err
+	}
+	classes, err := s.client.readClasses(ctx, &info)
+	if err != nil {
+		return err
+	}
+	if len(classes) > 0 { // the queue's erasures could no longer reach them
+		return fmt.Errorf("%w: the queue has more jobs in the stream %q, which holds one of its priorities; delete that first", ErrConflict, classes[0].Name)
 	}
 	jobs := s.beginJobErasure(ctx, &info)
 	jobs.onEachTable(ctx, func(table *jobtable.Table) error { return table.Clear(ctx, jobs.stream) })

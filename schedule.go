@@ -136,7 +136,7 @@ func (s *Stream) prepareScheduled(ctx context.Context, events []ScheduledEvent, 
 	now := time.Now()
 	for i := range prepared {
 		e := &prepared[i]
-		err := cmp.Or(s.prepareEvent(&e.Event, 0, partitions, metadata), checkDueTime(e.At, now))
+		err := cmp.Or(s.prepareEvent(&e.Event, 0, partitions, s.client.maxPayload, metadata), checkDueTime(e.At, now))
 		e.Name = cmp.Or(e.Name, e.ID)
 		if err = cmp.Or(err, checkName("name", e.Name)); err != nil {
 			return nil, nil, nameEvent(&events[i].Event, i, len(events), err)

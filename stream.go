@@ -156,7 +156,8 @@ func (c *StreamConfig) checkLimits() error {
 // however, go to the recreated stream.
 //
 // Delete also removes the stream's jobs from its [JobTable]. If it can't, it erases the events, keeps the stream and
-// returns the reason, so that you can call it again.
+// returns the reason, so that you can call it again. For a queue with priorities, it returns [ErrConflict] until you
+// have deleted their streams.
 func (s *Stream) Delete(ctx context.Context) error {
 	err := s.checkCall(ctx)
 	if err == nil {

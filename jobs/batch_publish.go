@@ -159,20 +159,11 @@ func (q *queue) publishWaiting(ctx context.Context, r *jobtable.Row) (isReady bo
 	}
 	event := WithBatch(rheo.Event(r.Event(1)), batch)
 	event.Timestamp = time.Now()
-	err = q.pool.RunLocking(ctx, func(ctx context.Context, tx jobtable.Tx) error {
+	return true, q.pool.RunLocking(ctx, func(ctx context.Context, tx jobtable.Tx) error {
 		isReleased, err := q.table.ReleaseWaiting(ctx, tx, r, event.Metadata, event.Timestamp)
 		if err != nil || !isReleased {
 			return err
 		}
-		return q.stream.AppendTx(ctx, tx.(rheo.Tx), event)
+		return q.stream.AppendTx(ctx, newIDsTx{tx.(rheo.Tx)}, event)
 	})
-	if !errors.Is(err, rheo.ErrInvalid) {
-		return true, err
-	}
-	reason := "the job's event cannot be appended: " + err.Error() // this process may allow only smaller payloads
-	_, _, err = jobtable.TryEdits(ctx, []*jobtable.Row{r}, func(r *jobtable.Row) bool {
-		r.Fail(reason)
-		return true
-	})
-	return false, err
 }

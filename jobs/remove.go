@@ -84,7 +84,7 @@ func (c *companion) removeExpired(ctx context.Context, removals []*jobtable.Remo
 }
 
 func (c *companion) chooseExpired(ctx context.Context, rows []*jobtable.Row) ([]*jobtable.Row, error) {
-	rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return r.Group != c.group.Name() })
+	rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return r.Group != c.group.Name() || r.HasFailedWithoutLetter() })
 	rows, err := c.table.DropAwaited(ctx, rows)
 	if err != nil || len(rows) == 0 {
 		return nil, err

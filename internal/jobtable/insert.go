@@ -14,8 +14,8 @@ import (
 // Many rows are inserted in chunks, each of which takes a few statements. Unique rows are sorted by key first, so that two
 // transactions with overlapping keys take their locks in the same order and can't deadlock.
 
-// NewIDsMarker is implemented by the transaction that package jobs passes to an append when it has only just generated the
-// events' IDs, which therefore need no check for conflicts.
+// NewIDsMarker is implemented by the transaction that package jobs passes to an append for events that it has validated, and
+// whose generated IDs have never been appended, so that they need no check for conflicts.
 type NewIDsMarker interface{ MarkNewIDs() }
 
 // twinsByKey has the ID of the twin for each unique key that another job holds.

@@ -3,6 +3,7 @@ package jobtable
 import (
 	"cmp"
 	"math/rand/v2"
+	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/match"
@@ -234,19 +235,30 @@ func (r *Row) Conclude(f *Fate) bool {
 	case r.IsCancelRequested:
 		r.Skip("")
 	case f.Kind == Handled:
-		r.Fail("the job was to run again, but its event was not redelivered; retry it")
+		r.fail(notRedelivered)
 	case f.Kind == Gone:
-		r.Fail("the job's event was removed before the job had finished")
+		r.fail(eventRemoved)
 	case f.Kind == Skipped:
-		r.Fail("the job's event ended before the job had finished: " + f.Reason)
+		r.fail(eventSkipped + f.Reason)
 	default:
-		r.Fail(f.Reason)
+		r.fail(f.Reason)
 	}
 	return true
 }
 
-// Fail ends a job that has no run to do so.
-func (r *Row) Fail(reason string) {
+// The errors of jobs that fail without a dead letter. They are stored and recognized, so they can't change.
+const (
+	notRedelivered = "the job was to run again, but its event was not redelivered; retry it"
+	eventRemoved   = "the job's event was removed before the job had finished"
+	eventSkipped   = "the job's event ended before the job had finished: "
+)
+
+// HasFailedWithoutLetter reports whether the job has failed although there was no dead letter that anybody could discard.
+func (r *Row) HasFailedWithoutLetter() bool {
+	return r.Status == Failed && (r.Error == notRedelivered || r.Error == eventRemoved || strings.HasPrefix(r.Error, eventSkipped))
+}
+
+func (r *Row) fail(reason string) {
 	r.abandonRun()
 	r.finish(Failed)
 	r.Error = r.fitError(reason)

@@ -152,17 +152,30 @@ func TestWaitingJobIsCancelledRetriedAndErased(t *testing.T) {
 	})
 }
 
-func TestLastJobThatCannotBeAppendedFails(t *testing.T) {
+func TestWorkerPublishesALastJobAboveItsOwnPayloadLimit(t *testing.T) {
 	onDatabases(t, []string{"sqlite"}, func(b *testbed) {
 		m := b.openMailer()
 		last, _ := m.addBatch(Import.New("", strings.Repeat("x", 2000)), jobs.Request{Event: Export.New("", "")})
 		worker := b.keep(openApp(b.t.Context(), b.url, &rheo.Options{MaxPayload: 1024}))
 		queue, err := worker.openQueue(b.t.Context(), worker.group.Stream().Client().Stream("mail").Group("workers"), nil)
 		must(b.t, err)
-		_, err = queue.NewConsumer(rheo.Route(queue.handle(Export, succeed, rheo.Policy{})), nil).Drain(b.t.Context())
+		_, err = queue.NewConsumer(rheo.Route(queue.handle(Export, succeed, rheo.Policy{}), queue.handle(Import, succeed, rheo.Policy{})), nil).Drain(b.t.Context())
 		must(b.t, err)
-		expect(b.t, m.job(last).Status, jobs.Failed)
-		expectText(b.t, m.job(last).Error, "the limit is 1024")
+		expect(b.t, m.job(last).Status, jobs.Succeeded)
+	})
+}
+
+// Erasing the member finishes the batch, so a worker could publish the last job at that moment.
+func TestErasureReachesTheLastJobBeforeItsMembers(t *testing.T) {
+	onDatabases(t, []string{"sqlite"}, func(b *testbed) {
+		m := b.openMailer(jobs.Low)
+		m.addBatch(jobs.WithPriority(Import.New("alice", ""), jobs.Low), tomorrow("alice"))
+		b.exec(`CREATE TRIGGER check_order BEFORE UPDATE ON rheo_jobs
+			WHEN old.status = 'queued' AND EXISTS (SELECT 1 FROM rheo_jobs WHERE status = 'waiting')
+			BEGIN SELECT RAISE(ABORT, 'the last job is still waiting'); END`)
+		erased, err := m.EraseKeys(b.t.Context(), "alice")
+		must(b.t, err)
+		expect(b.t, erased, 2)
 	})
 }
 

@@ -276,5 +276,12 @@ func TestFindingAndErasingCoverAllClasses(t *testing.T) {
 		expect(t, erased, 3)
 		expect(t, count("mail"), "2 queued, 7 cancelled")
 		expect(t, b.count("rheo_jobs WHERE job_key <> ''"), 2)
+
+		for _, class := range []string{"mail:high", "mail:low"} {
+			expectError(t, stream.Delete(ctx), rheo.ErrConflict, class)
+			must(t, m.client.Stream(class).Delete(ctx))
+		}
+		must(t, stream.Delete(ctx))
+		expect(t, b.count("rheo_jobs"), 0)
 	})
 }

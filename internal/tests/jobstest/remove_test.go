@@ -90,6 +90,20 @@ func TestRunRemovesAJobOnceItIsOldAndItsEventIsGone(t *testing.T) {
 	})
 }
 
+func TestJobThatFailedWithoutADeadLetterStays(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		m := b.openMailer()
+		m.setMaxAge(time.Second, "mail")
+		skipped := m.add(Export.New("", ""))
+		must(b.t, m.Stream().Group("workers").Seek(b.t.Context(), rheo.End))
+		m.start(m.route(succeed, succeed), nil)
+		m.awaitStatus(skipped, jobs.Failed)
+		done := m.add(Export.New("", ""))
+		waitFor(b.t, "false", func() string { return fmt.Sprint(m.exists(done)) })
+		expect(b.t, m.exists(skipped), true)
+	})
+}
+
 func TestRemoveOldKeepsTheMembersOfAnUnfinishedBatch(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		m := b.openMailer()

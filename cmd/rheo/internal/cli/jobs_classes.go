@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/rheo-go/rheo"
@@ -30,6 +31,18 @@ func findClasses(ctx context.Context, client *rheo.Client, queue string) (classe
 		}
 	}
 	return classes, err
+}
+
+// checkNoClasses spares the user a question about a deletion that the library would refuse.
+func checkNoClasses(ctx context.Context, stream *rheo.Stream, info *rheo.StreamInfo) error {
+	if len(info.JobTables) == 0 {
+		return nil
+	}
+	classes, err := findClasses(ctx, stream.Client(), stream.Name())
+	if len(classes) > 0 {
+		return fmt.Errorf("%w: the queue %s has more jobs in other streams; delete %s first", rheo.ErrConflict, stream.Name(), nameStreams(classes))
+	}
+	return err
 }
 
 // findQueueOf returns the name under which "rheo jobs" lists all jobs of a stream's queue. That is the stream's own name

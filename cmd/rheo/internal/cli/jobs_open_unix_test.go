@@ -241,17 +241,17 @@ func TestStreamCommandsNameTheOtherClasses(t *testing.T) {
 	low := s.openMail().insertEvent(newMail("ada", jobs.Low), 0)
 	for args, want := range map[string]string{
 		"stream info mail":       "These numbers do not include streams mail:high and mail:low.",
-		"stream delete mail":     "This does not delete streams mail:high and mail:low.",
 		"stream delete mail:low": "This does not delete streams mail and mail:high.",
 		"export mail -":          "This export does not include streams mail:high and mail:low.",
 		"copy mail --as moved":   "This copy does not include streams mail:high and mail:low.",
 	} {
 		contains(t, s.run(strings.Fields(args)...).stderr, "queue mail is a separate stream", want)
 	}
-	contains(t, s.run("stream", "delete", "mail", "--confirm").stderr, "does not delete streams mail:high and mail:low")
+	contains(t, s.run("stream", "delete", "mail", "--confirm").stderr, "delete streams mail:high and mail:low first")
 	s.expectJobs([]string{"mail:low"}, low)
-	contains(t, s.run("stream", "delete", "mail:high", "--confirm").stderr, "does not delete stream mail:low.")
-	lacks(t, s.run("stream", "delete", "mail:low", "--confirm").stderr, "class")
+	contains(t, s.run("stream", "delete", "mail:high", "--confirm").stderr, "does not delete streams mail and mail:low.")
+	s.ok("stream", "delete", "mail:low", "--confirm")
+	lacks(t, s.run("stream", "delete", "mail", "--confirm").stderr, "class")
 }
 
 func TestCopyAndExportReportWaitingJobs(t *testing.T) {

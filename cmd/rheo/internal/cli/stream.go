@@ -224,6 +224,9 @@ func (a *app) newStreamDeleteCommand() *cobra.Command {
 				if err != nil {
 					return err
 				}
+				if err := checkNoClasses(ctx, stream, &info); err != nil {
+					return err
+				}
 				a.noteConsumers(groups...)
 				a.noteOtherClasses(ctx, stream, "This does not delete")
 				a.logLevel = slog.LevelError // the library would log the same warning
