@@ -31,6 +31,17 @@ type JobTable struct {
 	RaisedTo   int `json:"raised_to,omitempty"`
 }
 
+// keepRaisedAttempts keeps a program that sets its group's MaxAttempts at each start from taking attempts away from the
+// jobs whose policies have raised it.
+func (g *Group) keepRaisedAttempts(stream *StreamInfo, wanted int) int {
+	for _, table := range stream.JobTables {
+		if table.Group == g.name && table.RaisedFrom == wanted && wanted != 0 {
+			return table.RaisedTo
+		}
+	}
+	return wanted
+}
+
 // groupJobs is the rows of one group.
 type groupJobs struct {
 	group  *Group

@@ -73,10 +73,15 @@ func (q *queue) cancelKey(ctx context.Context, key string) (changed int, err err
 		return 0, err
 	}
 	search := jobtable.Search{Sources: sources, Keys: []string{key}, Statuses: jobtable.UnfinishedStatuses}
+	var all []*jobtable.Row
 	for rows, err := range search.Pages(ctx) {
 		if err != nil {
-			return changed, err
+			return 0, err
 		}
+		all = append(all, rows...)
+	}
+	waiting, others := splitRows(all, (*jobtable.Row).IsUnpublished)
+	for _, rows := range [][]*jobtable.Row{waiting, others} { // or cancelling a batch's members would start its last job
 		n, err := jobtable.EditAll(ctx, rows, (*jobtable.Row).Cancel)
 		changed += n
 		if err != nil {

@@ -18,6 +18,7 @@ import (
 
 // jobTable has the methods of jobs.Table that don't depend on the transaction type.
 type jobTable interface {
+	InsertBatch(ctx context.Context, members []jobs.Request, last rheo.Event) (string, []string, error)
 	Insert(ctx context.Context, event rheo.Event, delay time.Duration) (string, bool, error)
 	CancelKey(ctx context.Context, key string) (bool, error)
 	RemoveOld(ctx context.Context, age time.Duration) (int64, error)
@@ -128,13 +129,21 @@ var jobCalls = map[string]func(context.Context, *history) func(){
 		check(h.t, err)
 		table := jobtable.Open(pool, info.JobTables[0].Name)
 		return func() {
-			check(h.t, errorOf(table.ListStopping(ctx, info.ID)))
-			for _, status := range []string{jobtable.Running, jobtable.Queued, jobtable.Retrying, jobtable.Cancelled} {
-				rows, err := table.ListDue(ctx, info.ID, status, nil, time.Now(), 50)
-				check(h.t, err)
-				h.expect(len(rows), 0)
+			check(h.t, errorOf(table.ListStopping(ctx)))
+			var sweeps []*jobtable.Sweep
+			for _, status := range []string{jobtable.Waiting, jobtable.Running, jobtable.Queued, jobtable.Retrying, jobtable.Cancelled} {
+				sweeps = append(sweeps, &jobtable.Sweep{Status: status})
 			}
+			pages, err := table.AdvanceSweeps(ctx, info.ID, 50, sweeps...)
+			check(h.t, err)
+			h.expect(len(pages), 0)
 		}
+	},
+	"a batch": func(ctx context.Context, h *history) func() {
+		member := jobs.Request{Event: exportJob.New(h.newKey(), "succeed")}
+		_, _, err := h.table.InsertBatch(ctx, []jobs.Request{member}, exportJob.New(h.newKey(), "succeed"))
+		check(h.t, err)
+		return func() { check(h.t, h.table.drain(ctx)) }
 	},
 	"RemoveOld": func(ctx context.Context, h *history) func() {
 		return func() { check(h.t, errorOf(h.table.RemoveOld(ctx, time.Hour))) }

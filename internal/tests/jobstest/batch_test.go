@@ -165,17 +165,34 @@ func TestWorkerPublishesALastJobAboveItsOwnPayloadLimit(t *testing.T) {
 	})
 }
 
-// Erasing the member finishes the batch, so a worker could publish the last job at that moment.
-func TestErasureReachesTheLastJobBeforeItsMembers(t *testing.T) {
+// Cancelling the member finishes the batch, so a worker could publish the last job at that moment.
+func TestLastJobIsCancelledBeforeItsMembers(t *testing.T) {
 	onDatabases(t, []string{"sqlite"}, func(b *testbed) {
+		ctx := b.t.Context()
 		m := b.openMailer(jobs.Low)
-		m.addBatch(jobs.WithPriority(Import.New("alice", ""), jobs.Low), tomorrow("alice"))
 		b.exec(`CREATE TRIGGER check_order BEFORE UPDATE ON rheo_jobs
 			WHEN old.status = 'queued' AND EXISTS (SELECT 1 FROM rheo_jobs WHERE status = 'waiting')
 			BEGIN SELECT RAISE(ABORT, 'the last job is still waiting'); END`)
-		erased, err := m.EraseKeys(b.t.Context(), "alice")
-		must(b.t, err)
-		expect(b.t, erased, 2)
+		for key, cancel := range map[string]func(key string) error{
+			"erased": func(key string) error {
+				_, err := m.EraseKeys(ctx, key)
+				return err
+			},
+			"cancelled": func(key string) error {
+				_, err := m.CancelKey(ctx, key)
+				return err
+			},
+			"planned": func(key string) error {
+				plan, err := b.admin().PlanCancel(ctx, jobs.Filter{Filter: rheo.Filter{Keys: []string{key}}})
+				must(b.t, err)
+				_, err = plan.Apply(ctx)
+				return err
+			},
+		} {
+			last, members := m.addBatch(jobs.WithPriority(Import.New(key, ""), jobs.Low), tomorrow(key))
+			must(b.t, cancel(key))
+			expect(b.t, fmt.Sprint(m.job(last).Status, " ", m.job(members[0]).Status), "cancelled cancelled")
+		}
 	})
 }
 

@@ -242,6 +242,8 @@ func TestRunRaisesAttemptsThatAnotherProcessHasLowered(t *testing.T) {
 		waitFor(b.t, "50", readAttempts)
 		m.configure("mail", &rheo.GroupConfig{MaxAttempts: 30})
 		waitFor(b.t, "50", readAttempts)
+		m.configure("mail", &rheo.GroupConfig{MaxAttempts: 30}) // as at the next start
+		expect(b.t, readAttempts(), "50")
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
+	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -38,7 +39,7 @@ func TestPackageHasFewNames(t *testing.T) {
 		ast.Inspect(syntax, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.FuncDecl:
-				if n.Recv == nil || n.Recv.List[0].Names[0].Name == "t" { // a method of Table
+				if n.Recv == nil || fmt.Sprint(n.Recv.List[0].Names) == "[t]" { // a method of Table
 					add(n.Name)
 				}
 				return false
