@@ -103,15 +103,15 @@ programs: servers ## play ordinary programs through ordinary troubles; AT=commit
 
 .PHONY: incidents
 incidents: ## play INCIDENTS (500) generated incidents with and without the circuit breaker, in simulated time; SEED=0 is the first
-	@go test -v -count=1 -cpu 1 -timeout 0 -run '^Test(HealthyEventsGoOn|RecoveredKeyGoesOn)$$' ./internal/tests/simulation -args -seed=$(SEED) -incidents=$(INCIDENTS)
+	@cd internal/tests/simulation && GOWORK=off go test -v -count=1 -cpu 1 -timeout 0 -run '^Test(HealthyEventsGoOn|RecoveredKeyGoesOn)$$' . -args -seed=$(SEED) -incidents=$(INCIDENTS)
 
 .PHONY: twins
 twins: ## compare INCIDENTS (500) groups after an incident, or with one more process, with their twins; SEED=0 is the first
-	@go test -count=1 -cpu 1 -timeout 0 -run '^Test(SpecialModesEnd|HealthyProcessDoesNoHarm)$$' ./internal/tests/simulation -args -seed=$(SEED) -twins=$(INCIDENTS)
+	@cd internal/tests/simulation && GOWORK=off go test -count=1 -cpu 1 -timeout 0 -run '^Test(SpecialModesEnd|HealthyProcessDoesNoHarm)$$' . -args -seed=$(SEED) -twins=$(INCIDENTS)
 
 .PHONY: plain-pool
 plain-pool: ## compare INCIDENTS (500) healthy workloads with a plain worker pool, in simulated time; SEED=0 is the first
-	@go test -v -count=1 -cpu 1 -timeout 0 -run '^TestGroupIsLikePlainPool$$' ./internal/tests/simulation -args -seed=$(SEED) -workloads=$(INCIDENTS)
+	@cd internal/tests/simulation && GOWORK=off go test -v -count=1 -cpu 1 -timeout 0 -run '^TestGroupIsLikePlainPool$$' . -args -seed=$(SEED) -workloads=$(INCIDENTS)
 
 .PHONY: alerts
 alerts: servers ## compare the alerts with the truth in INCIDENTS (500) generated services, in simulated time; SEED=0 is the first
