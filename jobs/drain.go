@@ -41,9 +41,9 @@ func (w *workers) Drain(ctx context.Context) (total rheo.DrainResult, err error)
 	for i := 0; i < len(existing) && err == nil; i++ {
 		err = calls.Repeat(ctx, existing[i].removeAllExpired)
 	}
-	if ctx.Err() != nil { // the next drain does the rest
-		total.Interrupted = true
-		return total, nil
+	total.Interrupted = ctx.Err() != nil
+	if total.Interrupted { // the next drain does the rest
+		err = nil
 	}
 	return total, wrapError(action, err)
 }

@@ -92,8 +92,8 @@ func (c *companion) raiseAttempts(ctx context.Context, record jobtable.Queue, hi
 		record.RaisedTo = -1
 	}
 	err = c.pool.RecordQueue(ctx, c.stream.Name(), record)
-	if err == nil {
-		_, err = c.stream.EnsureGroup(ctx, c.group.Name(), &rheo.GroupConfig{MaxAttempts: record.RaisedTo})
+	if err == nil { // without the ordering, EnsureGroup would log it as a setting that the program lacks
+		_, err = c.stream.EnsureGroup(ctx, c.group.Name(), &rheo.GroupConfig{MaxAttempts: record.RaisedTo, Ordering: info.Config.Ordering})
 	}
 	if errors.Is(err, rheo.ErrRefused) { // the jobs can run nevertheless
 		c.warn(ctx, "cannot raise the group's MaxAttempts to that of the highest policy", err)

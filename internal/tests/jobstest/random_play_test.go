@@ -33,6 +33,28 @@ func TestRandomModelWithBatches(t *testing.T) {
 	})
 }
 
+// randomPlay is the state of one TestRandomModel.
+type randomPlay struct {
+	*testbed
+	randomModel
+	random *rand.Rand
+	began  time.Time
+
+	classes  []jobs.Priority // begins with Normal
+	admin    *jobs.Admin
+	operator *randomInstance // also drains
+	inserter *randomInstance // does nothing in the background, so only its inserts meet a failover
+	workers  [2]*randomInstance
+
+	receivers []*rheo.Receiver
+	handlers  []*randomHandler     // those that have yet to return
+	stalled   []*randomLeasedEvent // lost before their handlers started
+	serial    int                  // makes names and revisions unique
+	latest    *randomJob
+	history   []string
+	running   sync.WaitGroup
+}
+
 func (p *randomPlay) play(choices []randomStep, length int) {
 	tier.NoRerun(p.t)
 	var steps []randomStep
@@ -88,28 +110,6 @@ func randomNameClass(queue string, priority jobs.Priority) string {
 
 func (i *randomInstance) groupFor(priority jobs.Priority) *rheo.Group {
 	return i.Stream().Client().Stream(randomNameClass(randomQueue, priority)).Group("workers")
-}
-
-// randomPlay is the state of one TestRandomModel.
-type randomPlay struct {
-	*testbed
-	randomModel
-	random *rand.Rand
-	began  time.Time
-
-	classes  []jobs.Priority // begins with Normal
-	admin    *jobs.Admin
-	operator *randomInstance // also drains
-	inserter *randomInstance // does nothing in the background, so only its inserts meet a failover
-	workers  [2]*randomInstance
-
-	receivers []*rheo.Receiver
-	handlers  []*randomHandler     // those that have yet to return
-	stalled   []*randomLeasedEvent // lost before their handlers started
-	serial    int                  // makes names and revisions unique
-	latest    *randomJob
-	history   []string
-	running   sync.WaitGroup
 }
 
 // newRandomPlay uses jobs.Open if there are priorities, and otherwise jobs.New.
