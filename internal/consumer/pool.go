@@ -43,9 +43,12 @@ type Class struct {
 	lacksRoom bool            // the fetch loop is waiting for the pool
 
 	// A class goes first while its fetch loop is waiting for room, and afterwards until it waits for anything else.
-	goesFirst  bool
-	isFetching bool
-	expiry     *time.Timer // keeps a fetch that hangs from idling the pool
+	goesFirst bool
+	expiry    *time.Timer // keeps a fetch that hangs from idling the pool; nil unless the class is fetching first
+
+	// A class also goes first while fetched events are on their way to request, unless MaxConcurrent is holding them up.
+	dispatched   int // elements of the consumer's queue
+	hasSlotLimit bool
 }
 
 // maxHeadStart is how long the other classes wait for a fetch of one that goes first.
@@ -81,9 +84,25 @@ func (c *Class) join(permits int, room chan<- struct{}) (leave func()) {
 		for w := range c.holders {
 			c.takeBack(w)
 		}
+		c.dispatched = 0
 		c.stopGoingFirst()
 		c.pool.grant()
 	}
+}
+
+func (c *Class) noteDispatch(batches int, hasSlotLimit bool) {
+	c.pool.mu.Lock()
+	defer c.pool.mu.Unlock()
+	c.dispatched += batches
+	c.hasSlotLimit = hasSlotLimit
+}
+
+// noteUnrequested is for a worker that has taken events from the queue without requesting a permit for them.
+func (c *Class) noteUnrequested() {
+	c.pool.mu.Lock()
+	defer c.pool.mu.Unlock()
+	c.dispatched = max(c.dispatched-1, 0)
+	c.pool.wakeFetchLoops()
 }
 
 // request queues the worker for a permit, and reports whether it has got one. Otherwise it will get one with a signal on
@@ -91,6 +110,10 @@ func (c *Class) join(permits int, room chan<- struct{}) (leave func()) {
 func (c *Class) request(w *worker) (isGranted bool) {
 	c.pool.mu.Lock()
 	defer c.pool.mu.Unlock()
+	if w.mustRequest {
+		w.mustRequest = false
+		c.dispatched = max(c.dispatched-1, 0)
+	}
 	c.waiters = append(c.waiters, w)
 	c.takeBack(w)
 	c.pool.grant()
@@ -168,7 +191,7 @@ func (c *Class) noteWait(reason reasons.Reason) {
 		return
 	}
 	c.goesFirst = true
-	c.isFetching = false
+	c.endFetch()
 }
 
 func (c *Class) noteWakeUp() {
@@ -177,37 +200,41 @@ func (c *Class) noteWakeUp() {
 	}
 	c.pool.mu.Lock()
 	defer c.pool.mu.Unlock()
-	if c.goesFirst && !c.isFetching {
+	if c.goesFirst && c.expiry == nil {
 		c.beginFetch()
-	}
-}
-
-func (c *Class) endHeadStart() {
-	c.pool.mu.Lock()
-	defer c.pool.mu.Unlock()
-	if c.isFetching {
-		c.stopGoingFirst()
 	}
 }
 
 // The following methods require the pool's lock.
 
 func (c *Class) beginFetch() {
-	c.isFetching = true
+	c.endFetch()
+	var expiry *time.Timer
+	expiry = time.AfterFunc(maxHeadStart, func() {
+		c.pool.mu.Lock()
+		defer c.pool.mu.Unlock()
+		if c.expiry == expiry { // otherwise it was stopped too late
+			c.stopGoingFirst()
+		}
+	})
+	c.expiry = expiry
+}
+
+func (c *Class) endFetch() {
 	if c.expiry != nil {
 		c.expiry.Stop()
 	}
-	c.expiry = time.AfterFunc(maxHeadStart, c.endHeadStart)
+	c.expiry = nil
 }
 
 func (c *Class) stopGoingFirst() {
 	c.goesFirst = false
-	c.isFetching = false
+	c.endFetch()
 	c.pool.wakeFetchLoops()
 }
 
 func (c *Class) mustYield() bool {
-	return slices.ContainsFunc(c.moreUrgent, func(other *Class) bool { return other.goesFirst })
+	return slices.ContainsFunc(c.moreUrgent, func(other *Class) bool { return other.goesFirst || other.dispatched > 0 && !other.hasSlotLimit })
 }
 
 func (c *Class) takeBack(w *worker) {

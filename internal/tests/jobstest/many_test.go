@@ -366,7 +366,9 @@ func TestManyJobsNoticeADeletedStream(t *testing.T) {
 		t := b.t
 		q := b.openBulkQueue()
 		requests := slices.Concat(requestOrdinary(2, time.Time{}), requestUnique("a", "b"))
-		must(t, b.Stream().Delete(t.Context()))
+		for _, name := range []string{"jobs:high", "jobs:low", "jobs"} {
+			must(t, b.Stream().Client().Stream(name).Delete(t.Context()))
+		}
 		tx := q.begin(sql.LevelDefault)
 		_, err := q.InsertManyTx(t.Context(), tx, requests)
 		expectError(t, err, rheo.ErrNotFound, "")

@@ -120,8 +120,8 @@ func TestClassesShareTheWorkersInOrder(t *testing.T) {
 					_ = log.workFor(duration, nil)(ctx, d, args)
 					return ctx.Err()
 				}, succeed), options)
-				got := fmt.Sprint(log, "; ", log.peak, " at once; ", result.Finished, " finished, ", result.Failed, " failed")
-				expect(b.t, got, fmt.Sprint("9 high, 9 normal, 9 low; ", concurrency, " at once; 27 finished, 0 failed"))
+				got := fmt.Sprint(duration, ": ", log, "; ", log.peak, " at once; ", result.Finished, " finished, ", result.Failed, " failed")
+				expect(b.t, got, fmt.Sprint(duration, ": 9 high, 9 normal, 9 low; ", concurrency, " at once; 27 finished, 0 failed"))
 				if idle := time.Since(start) - 27*duration/time.Duration(concurrency); idle > time.Second {
 					b.t.Errorf("%d workers with jobs of %v have been idle for %v", concurrency, duration, idle)
 				}
