@@ -158,6 +158,9 @@ func (c *Class) limitFetch(size reasons.Size, capacity, assigned int) reasons.Si
 	for _, other := range c.moreUrgent {
 		taken += len(other.waiters)
 	}
+	for _, other := range c.pool.classes[len(c.moreUrgent)+1:] { // our events can take the turns of theirs
+		taken -= len(other.waiters)
+	}
 	switch {
 	case c.mustYield():
 		size = size.AtMost(0, reasons.PoolBusy)

@@ -88,6 +88,17 @@ func TestUrgentClassFetchesFirstButNotForever(t *testing.T) {
 	})
 }
 
+func TestUrgentClassFetchesToOvertakeWaitingJobs(t *testing.T) {
+	t.Parallel()
+	classes, _ := newTestPool(1)
+	for want := range 2 { // the first job runs, and the second waits
+		classes[2].request(&worker{granted: make(chan struct{}, 1)})
+		if got := classes[0].limitFetch(reasons.Size{Events: 1}, 1, 0); got.Events != want {
+			t.Errorf("with %d jobs waiting, the high class may fetch %v", want, got)
+		}
+	}
+}
+
 func TestPoolForgetsAbandonedHandlers(t *testing.T) {
 	t.Parallel()
 	class := new(Pool).AddClass()
