@@ -31,7 +31,8 @@ type Pool struct {
 	classes []*Class // the most urgent first
 }
 
-// Class is one consumer's part of a [Pool]. The methods that a run calls are no-ops on a nil Class.
+// Class is one consumer's part of a [Pool]. A run outside a pool has a nil Class, on which the methods that check for
+// that do nothing.
 type Class struct {
 	pool       *Pool
 	moreUrgent []*Class
