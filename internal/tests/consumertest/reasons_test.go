@@ -15,7 +15,9 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/consumer"
 	"github.com/rheo-go/rheo/internal/consumer/reasons"
+	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -220,6 +222,15 @@ var reasonCases = []reasonCase{
 			b.pass(300 * time.Millisecond)
 			return nil
 		}, nil)(b)
+	}},
+	{message: waitMessage, reason: reasons.PoolBusy, play: func(b *testbed) {
+		pool := new(consumer.Pool)
+		pool.AddClass().ExpectRun()
+		lessUrgent := rheo.NewConsumer(b.group, succeed, nil)
+		rheohook.Jobs.SetCompanion(lessUrgent, nil, pool.AddClass())
+		run := b.run(lessUrgent)
+		b.pass(time.Second)
+		run.stop()
 	}},
 	{message: waitMessage, reason: reasons.Isolating, play: isolateSuspects},
 	{message: waitMessage, reason: reasons.OtherIsolates, play: isolateSuspects},
