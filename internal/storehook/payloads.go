@@ -12,3 +12,13 @@ func AllowOmittedPayloads(ctx context.Context) context.Context {
 
 // MayOmitPayloads reports whether ctx comes from [AllowOmittedPayloads].
 func MayOmitPayloads(ctx context.Context) bool { return ctx.Value(omitPayloadsKey{}) != nil }
+
+type piecesKey struct{}
+
+// AllowPieces marks an append in a transaction that may take several statements if that is faster.
+func AllowPieces(ctx context.Context) context.Context {
+	return context.WithValue(ctx, piecesKey{}, true)
+}
+
+// MayUsePieces reports whether ctx comes from [AllowPieces].
+func MayUsePieces(ctx context.Context) bool { return ctx.Value(piecesKey{}) != nil }

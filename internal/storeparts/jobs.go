@@ -9,6 +9,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store/settings"
 )
 
@@ -218,3 +219,6 @@ func RunJobStatement(statement *JobStatement, query func() (*sql.Rows, error), e
 	defer func() { _ = rows.Close() }() // Err reports a failure
 	return cmp.Or(statement.Read(rows), rows.Err())
 }
+
+// MayAppendInPieces reports whether an append comes from package jobs. Any other is promised a single statement.
+func MayAppendInPieces(ctx context.Context) bool { return storehook.MayUsePieces(ctx) }

@@ -88,7 +88,11 @@ const pieceEvents = 500
 // appendInPieces calls appendAll, once per piece if the append is large. If a piece fails, it rolls back the earlier
 // pieces, because the user may still commit.
 func (t *txStore) appendInPieces(ctx context.Context, r store.AppendRequest, events []rheo.Event, mustNotify bool, traffic *txTraffic) error {
-	if len(events) <= 2*pieceEvents && countUpTo(events, maxStatementBytes) == len(events) {
+	maxEvents := len(events)
+	if maxEvents > 2*pieceEvents && storeparts.MayAppendInPieces(ctx) {
+		maxEvents = pieceEvents
+	}
+	if len(events) == maxEvents && countUpTo(events, maxStatementBytes) == len(events) {
 		return t.appendAll(ctx, r, events, mustNotify, traffic)
 	}
 	if _, err := t.querier.exec(ctx, "SAVEPOINT rheo_append"); err != nil {
@@ -96,7 +100,7 @@ func (t *txStore) appendInPieces(ctx context.Context, r store.AppendRequest, eve
 	}
 	var err error
 	for rest := events; len(rest) > 0 && err == nil; {
-		n := countUpTo(rest[:min(len(rest), pieceEvents)], pieceBytes)
+		n := countUpTo(rest[:min(len(rest), maxEvents)], pieceBytes)
 		err = t.appendAll(ctx, r, rest[:n], mustNotify, traffic)
 		rest = rest[n:]
 	}
