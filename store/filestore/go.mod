@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/filestore
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270108143441-4d6e16092396
+	github.com/rheo-go/rheo v0.0.0-20270108181933-cb5d1864ab8e
 	go.etcd.io/bbolt v1.5.0
 	golang.org/x/sys v0.45.0
 )
