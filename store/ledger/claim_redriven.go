@@ -37,9 +37,10 @@ func (l *Ledger) planRedrive(c *Claim) turnPlan {
 			othersDue += run.len()
 		}
 	}
-	slots := int64(c.Max) - l.NewShare(c)
+	newShare := l.NewShare(c)
+	slots := int64(c.Max) - newShare
 	coinFlip := int64(c.ID / 2 % 2) // independent of the one in NewShare
-	return turnPlan{limitsRedriven: true, slotsForRedriven: max(slots-othersDue, (slots+coinFlip)/2)}
+	return turnPlan{slotsForNewEvents: newShare, limitsRedriven: true, slotsForRedriven: max(slots-othersDue, (slots+coinFlip)/2)}
 }
 
 // limitRedriven returns the last event that the claim may lease from a run, which is before the run if it must be skipped.

@@ -21,3 +21,18 @@ func TestGivenBackEventsComeBetweenRetriesAndNewEvents(t *testing.T) {
 		{From: 81, To: 85, Attempt: 1},
 	})
 }
+
+// The redriven events and the retries each round their half of an odd number up, which must not cost the new event its slot.
+func TestNewEventKeepsItsSlotBesideARedrive(t *testing.T) {
+	t.Parallel()
+	for id := range uint64(4) {
+		l := ledger.New(90)
+		l.Load([]ledger.Run{
+			{From: 1, To: 80, State: ledger.Available, At: 1}, // redriven
+			{From: 81, To: 85, State: ledger.Available, At: 2, Attempt: 1},
+		})
+		besideRedrive := func(c *ledger.Claim) { c.BesideRedrive = true }
+		spans := l.Claim(claim(id, 5, 10, high(91), besideRedrive)).Spans
+		same(t, spans[len(spans)-1], ledger.Span{From: 91, To: 91, Attempt: 1})
+	}
+}
