@@ -96,7 +96,7 @@ BEGIN
             SELECT of_stream, highs[array_position(touched, f.partition)] + row_number() OVER (PARTITION BY f.partition ORDER BY f.serial),
                    f.ts, f.partition, f.id, f.key, f.type, f.metadata, f.payload, indexed
             FROM (SELECT DISTINCT ON (w.partition, w.id) w.* FROM {pending} w
-                  WHERE w.ctid = ANY (locations) AND w.stream_id + 0 = of_stream AND w.serial + 0 = ANY (serials)
+                  WHERE w.ctid = ANY (locations) AND w.stream_id + 0 = of_stream AND (w.serial IN (SELECT unnest(serials))) IS TRUE
                   ORDER BY w.partition, w.id, w.serial) f
             WHERE (SELECT e.id FROM {events} e
                    WHERE e.stream_id = of_stream AND e.partition = f.partition AND e.id BETWEEN f.id AND f.id ORDER BY e.id LIMIT 1) IS NULL
@@ -111,10 +111,10 @@ BEGIN
     IF missing > 0 THEN
         SELECT json_agg(json_build_object('partition', w.partition, 'id', w.id, 'type', w.type) ORDER BY w.serial) INTO dropped
         FROM {pending} w
-        WHERE w.ctid = ANY (locations) AND w.stream_id + 0 = of_stream AND w.serial + 0 = ANY (serials)
+        WHERE w.ctid = ANY (locations) AND w.stream_id + 0 = of_stream AND (w.serial IN (SELECT unnest(serials))) IS TRUE
           AND {has_conflict}(of_stream, w.partition, w.id, w.key, w.type, w.payload);
     END IF;
-    DELETE FROM {pending} w WHERE w.ctid = ANY (locations) AND w.stream_id + 0 = of_stream AND w.serial + 0 = ANY (serials);
+    DELETE FROM {pending} w WHERE w.ctid = ANY (locations) AND w.stream_id + 0 = of_stream AND (w.serial IN (SELECT unnest(serials))) IS TRUE;
 END $$;
 
 CALL {set_search_path}($n${move_events}$n$);
