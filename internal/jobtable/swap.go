@@ -22,10 +22,11 @@ type Write struct {
 	isApplied bool
 }
 
+const firstRandomRevision = 2 // a new row has the revision 0, and an upgraded one 1
+
 // newWrite stamps the row, which must be the caller's own copy.
 func newWrite(old, row *Row) *Write {
-	const firstRandom = 2 // a new row has the revision 0, and an upgraded one 1
-	row.revision = firstRandom + rand.Int64N(1<<62)
+	row.revision = firstRandomRevision + rand.Int64N(1<<62)
 	row.UpdatedAt = time.Now().UnixMicro()
 	return &Write{old: old, row: row}
 }
@@ -41,6 +42,19 @@ func (w *Write) Bytes() int {
 		bytes += len(*r.Result)
 	}
 	return bytes
+}
+
+// IsStart reports whether a worker is probably waiting for the write.
+func (w *Write) IsStart() bool { return w.row.Status == Running }
+
+func (w *Write) chooseStatement(swap string) string {
+	switch {
+	case w.old == nil:
+		return "add"
+	case swap == "swap" && w.row.Table.dialect == Postgres:
+		return w.choosePostgresSwap()
+	}
+	return swap
 }
 
 // listValues returns the arguments of the statement swap.
@@ -116,11 +130,11 @@ func WriteAll(ctx context.Context, pool Pool, writes []*Write) error {
 func writeAll(ctx context.Context, conn Conn, access Access, swap string, writes []*Write) error {
 	var parts []*writePart
 	for _, w := range writes {
-		isAdd := w.old == nil
-		i := slices.IndexFunc(parts, func(p *writePart) bool { return p.table == w.row.Table && p.isAdd == isAdd })
+		name := w.chooseStatement(swap)
+		i := slices.IndexFunc(parts, func(p *writePart) bool { return p.table == w.row.Table && p.statement == name })
 		if i < 0 {
 			i = len(parts)
-			parts = append(parts, &writePart{table: w.row.Table, isAdd: isAdd})
+			parts = append(parts, &writePart{table: w.row.Table, statement: name})
 		}
 		parts[i].writes = append(parts[i].writes, w)
 	}
@@ -129,7 +143,7 @@ func writeAll(ctx context.Context, conn Conn, access Access, swap string, writes
 		if err := p.dropOrphans(ctx, conn); err != nil {
 			return err
 		}
-		statements = append(statements, p.listStatements(swap)...)
+		statements = append(statements, p.listStatements()...)
 	}
 	if len(statements) == 0 {
 		return nil
@@ -145,11 +159,11 @@ func writeAll(ctx context.Context, conn Conn, access Access, swap string, writes
 	return nil
 }
 
-// writePart is either the swaps or the new rows of one table.
+// writePart has the writes to one table that use the same statement.
 type writePart struct {
-	table  *Table
-	isAdd  bool
-	writes []*Write
+	table     *Table
+	statement string
+	writes    []*Write
 
 	changed   []int64 // the number of rows for each statement
 	revisions []int64 // of the rows that PostgreSQL has swapped
@@ -157,7 +171,7 @@ type writePart struct {
 
 // dropOrphans leaves out the new rows of deleted streams. Only MySQL needs this, because elsewhere the statement checks.
 func (p *writePart) dropOrphans(ctx context.Context, conn Conn) error {
-	if !p.isAdd || p.table.dialect != MySQL {
+	if p.statement != "add" || p.table.dialect != MySQL {
 		return nil
 	}
 	keys := make(map[string]int64)
@@ -175,25 +189,20 @@ func (p *writePart) dropOrphans(ctx context.Context, conn Conn) error {
 	return nil
 }
 
-func (p *writePart) listStatements(swap string) (statements []Statement) {
+func (p *writePart) listStatements() (statements []Statement) {
 	t := p.table
-	name := swap
+	name := p.statement
+	isAdd := name == "add"
 	separator := " UNION ALL "
-	if p.isAdd {
-		name = "add"
+	if isAdd {
 		separator = ", "
 	}
-	if t.dialect == Postgres && name == "swap" {
-		arrays := valueArrays{rows: len(p.writes)}
-		for i, w := range p.writes {
-			arrays.beginRow(i)
-			w.addValues(&arrays)
-		}
-		return []Statement{readInto(t.newStatement(name, arrays.listArgs()...), &p.revisions, scanValue[int64])}
+	if t.dialect == Postgres && !isAdd && name != "swap_in_tx" {
+		return []Statement{readInto(t.newStatement(name, listArrays(name, p.writes)...), &p.revisions, scanValue[int64])}
 	}
 	rows := make([][]any, len(p.writes))
 	for i, w := range p.writes {
-		if p.isAdd {
+		if isAdd {
 			rows[i] = w.row.listNewValues()
 		} else {
 			rows[i] = w.listValues()

@@ -121,8 +121,9 @@ func (c *jobConn) RecordQueue(ctx context.Context, stream string, queue jobtable
 
 type jobPool struct {
 	jobConn
-	runTx    RunJobTxFunc
-	combiner Combiner[*jobtable.Write]
+	runTx RunJobTxFunc
+	// A worker waits for its job's start but not for the save, so the two don't share a batch.
+	starts, saves Combiner[*jobtable.Write]
 	// Statements that never wait for a lock have their own slots, so that they don't queue behind those that do.
 	quick, locking slots
 }
@@ -138,13 +139,15 @@ func NewJobPool(life *Lifetime, layout JobLayout, run RunJobsFunc, runTx RunJobT
 		}
 		return p.quick.use(ctx, func() error { return run(ctx, access, statements...) })
 	}
-	p.combiner.Life = life
-	p.combiner.Run = func(ctx context.Context, writes []*jobtable.Write) error {
-		ctx, cancel := context.WithTimeout(ctx, jobtable.MaxCallTime)
-		defer cancel()
-		return jobtable.WriteAll(ctx, p, writes)
-	}
+	p.starts = Combiner[*jobtable.Write]{Life: life, Run: p.writeAll}
+	p.saves = Combiner[*jobtable.Write]{Life: life, Run: p.writeAll}
 	return p
+}
+
+func (p *jobPool) writeAll(ctx context.Context, writes []*jobtable.Write) error {
+	ctx, cancel := context.WithTimeout(ctx, jobtable.MaxCallTime)
+	defer cancel()
+	return jobtable.WriteAll(ctx, p, writes)
 }
 
 // hasOwnWriter reports whether the store already sends all writes through one group commit.
@@ -152,9 +155,13 @@ func (p *jobPool) hasOwnWriter() bool { return p.layout.Dialect == SQLite }
 
 func (p *jobPool) Share(ctx context.Context, w *jobtable.Write) error {
 	if p.hasOwnWriter() {
-		return p.combiner.Run(ctx, []*jobtable.Write{w})
+		return p.writeAll(ctx, []*jobtable.Write{w})
 	}
-	_, err := p.combiner.Do(ctx, w, Size{Events: 1, Bytes: w.Bytes()})
+	combiner := &p.saves
+	if w.IsStart() {
+		combiner = &p.starts
+	}
+	_, err := combiner.Do(ctx, w, Size{Events: 1, Bytes: w.Bytes()})
 	return err
 }
 

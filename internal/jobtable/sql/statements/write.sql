@@ -84,16 +84,40 @@ WHERE id = $1 AND revision = $4 AND status = $5 AND stream_id = $2 AND consumer_
 -- Takes an array for each column, and skips locked rows, so that no job waits for another's transaction. The condition on
 -- revision is always true, and makes the planner expect one row, so that it uses the primary key even if the table was
 -- empty when it last looked. The update finds each row again by its ctid, which isn't unique in a partitioned table.
-WITH locked AS MATERIALIZED (
+UPDATE {table} j SET {:assignments} FROM (
     SELECT u.*, unchanged.location FROM (
         SELECT unnest($1::text[]), unnest($2::text[]), unnest($3::text[]), unnest($4::bigint[]), unnest($5::text[]), unnest($6::bigint[]),
             unnest($7::bigint[]), unnest($8::text[]), unnest($9::bigint[]), unnest($10::text[]), unnest($11::text[]), unnest($12::text[]),
             unnest($13::boolean[]), unnest($14::text[]), unnest($15::text[]), unnest($16::boolean[]), unnest($17::boolean[]),
             unnest($18::bigint[]), unnest($19::bigint[]), unnest($20::bigint[]), unnest($21::bigint[]), unnest($22::bigint[]), unnest($23::text[])
-    ) u ({:swap_columns}), LATERAL (SELECT j.ctid AS location FROM {table} j WHERE {:is_unchanged} FOR UPDATE SKIP LOCKED) unchanged
-    WHERE u.revision + 0 = u.revision
-)
-UPDATE {table} j SET {:assignments} FROM locked u WHERE j.ctid = u.location AND j.id IS NOT DISTINCT FROM u.id RETURNING j.revision
+    ) u ({:swap_columns}), LATERAL (SELECT j.ctid AS location FROM {table} j WHERE {:is_unchanged}
+{:end_of_swap}
+
+-- name: end_of_swap
+FOR UPDATE SKIP LOCKED) unchanged WHERE u.revision + 0 = u.revision OFFSET 0
+) u WHERE j.ctid = u.location AND j.id IS NOT DISTINCT FROM u.id RETURNING j.revision
+
+-- name: swap_start_postgres
+-- Like swap, for the columns of Write.addStartValues.
+UPDATE {table} j SET revision = u.revision, version = u.version, status = 'running', attempt = u.attempt, attempts = u.attempts,
+    event_partition = u.event_partition, event_sequence = u.event_sequence, event_time = u.event_time, updated_at = u.updated_at
+FROM (
+    SELECT u.*, unchanged.location FROM (
+        SELECT unnest($1::text[]), unnest($2::text[]), unnest($3::text[]), unnest($4::bigint[]), unnest($5::bigint[]), unnest($6::bigint[]),
+            unnest($7::text[]), unnest($8::bigint[]), unnest($9::bigint[]), unnest($10::bigint[]), unnest($11::bigint[])
+    ) u (id, stream_id, consumer_group, revision, version, attempt, attempts, event_partition, event_sequence, event_time, updated_at),
+    LATERAL (SELECT j.ctid AS location FROM {table} j
+        WHERE j.id = u.id AND j.revision = 0 AND j.status = 'queued' AND j.stream_id = u.stream_id AND j.consumer_group = u.consumer_group
+{:end_of_swap}
+
+-- name: swap_status_postgres
+-- Like swap, for the columns of Write.addStatusValues.
+UPDATE {table} j SET revision = u.revision, status = u.status, attempts = u.attempts, updated_at = u.updated_at FROM (
+    SELECT u.*, unchanged.location FROM (
+        SELECT unnest($1::text[]), unnest($2::bigint[]), unnest($3::bigint[]), unnest($4::text[]), unnest($5::text[]), unnest($6::bigint[])
+    ) u (id, old_revision, revision, status, attempts, updated_at),
+    LATERAL (SELECT j.ctid AS location FROM {table} j WHERE j.id = u.id AND j.revision = u.old_revision
+{:end_of_swap}
 
 -- name: swap_columns
 id, stream_id, consumer_group, old_revision, old_status, revision, version, status, attempt, error, attempts, result, is_result_encoded,
