@@ -119,10 +119,10 @@ func newSelection(client *rheo.Client, filter *Filter, sources []jobtable.Source
 // roundUp returns the first time that a row can have at or after t.
 func roundUp(t time.Time) int64 { return t.Add(time.Microsecond - 1).UnixMicro() }
 
-// keepOwnersOf narrows the selection to the streams with whose names a job's ID starts.
+// keepOwnersOf narrows the selection to the streams that can have a job with the ID.
 func (s *selection) keepOwnersOf(id string) {
 	s.search.Sources = slices.DeleteFunc(s.search.Sources, func(source jobtable.Source) bool {
-		return !strings.HasPrefix(id, source.Stream.Name+"/")
+		return !strings.HasPrefix(id, source.Stream.Name+"/") && source.Stream.JobID(id) != id
 	})
 }
 

@@ -8,9 +8,12 @@ import (
 )
 
 // Repeat registers a periodic job, which is added on a schedule for as long as [Table.Run] runs. Each occurrence runs once,
-// however many processes register it with the same name, key and priority. Changing one of those starts a second schedule,
-// so an occurrence around that deploy can run twice. [rheo.Stream.Repeat] has the details, such as what happens during
-// downtime. If the job is invalid, Run returns [rheo.ErrInvalid]. A drain ignores periodic jobs.
+// however many processes register it with the same name and key. Changing one of those starts a second schedule, so an
+// occurrence around that deploy can run twice. [rheo.Stream.Repeat] has the details, such as what happens during downtime.
+// If the job is invalid, Run returns [rheo.ErrInvalid]. A drain ignores periodic jobs.
+//
+// You can change the priority in any deploy. If an occurrence is then added with both priorities, it runs with the one that
+// reaches a worker first, and its other event is skipped unless the job has been removed for its age by then.
 func (t *Table[X]) Repeat(name string, times rheo.Recurrence, event rheo.Event) {
 	t.classes.periodic.add(func(ctx context.Context) error {
 		event := event

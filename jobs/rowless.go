@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,19 +42,20 @@ func (s *selection) listRowless(ctx context.Context, withScheduled bool) iter.Se
 }
 
 // chooseEventFilter returns false if the selection has only the IDs of inserted jobs, which always have rows.
-func (s *selection) chooseEventFilter(stream string) (filter rheo.Filter, ok bool) {
+func (s *selection) chooseEventFilter(stream *jobtable.Stream) (filter rheo.Filter, ok bool) {
 	filter = s.filter.Filter
 	filter.IDs = nil
 	for _, id := range s.filter.IDs {
-		if !jobtable.IsInserted(stream, id) && jobtable.IsText(id) {
-			filter.IDs = append(filter.IDs, id, strings.TrimPrefix(id, stream+"/"))
+		if !jobtable.IsInserted(stream.Name, id) && jobtable.IsText(id) {
+			filter.IDs = append(filter.IDs, id, strings.TrimPrefix(id, stream.Name+"/"), strings.TrimPrefix(id, stream.ChoosePrefix(id)+"/"))
 		}
 	}
+	filter.IDs = slices.Compact(filter.IDs)
 	return filter, len(filter.IDs) > 0 || len(s.filter.IDs) == 0
 }
 
 func (s *selection) findRowless(ctx context.Context, source jobtable.Source, group string, withScheduled bool) (rows []*jobtable.Row, err error) {
-	filter, ok := s.chooseEventFilter(source.Stream.Name)
+	filter, ok := s.chooseEventFilter(source.Stream)
 	if !ok {
 		return nil, nil
 	}
@@ -72,7 +74,7 @@ func (s *selection) findRowless(ctx context.Context, source jobtable.Source, gro
 		}
 		slots, err := source.Table.FindSlots(ctx, stream, group, page)
 		for i, slot := range slots {
-			if slot.Row == nil {
+			if slot.Row == nil && !slot.IsDuplicate {
 				r := source.Table.NewRow(stream, group, slot.ID, page[i], page[i].Timestamp)
 				r.Locate(page[i])
 				r.UpdatedAt = min(r.RunAt, time.Now().UnixMicro())

@@ -78,6 +78,9 @@ func Reread(ctx context.Context, rows []*Row, detail Detail) (current []*Row, er
 type Slot struct {
 	ID  string // "" if the job has no row and can't get one yet
 	Row *Row   // nil if there is none
+	// IsDuplicate is true for an occurrence of a periodic job that has its row in another class. It needs a stream from
+	// [Conn.FindStream].
+	IsDuplicate bool
 }
 
 // FindSlots returns a slot for each event. The usual ID may be taken by another group, store or event, because a stream
@@ -88,7 +91,7 @@ func (t *Table) FindSlots(ctx context.Context, stream *Stream, group string, eve
 	candidates := make([][]string, len(events))
 	var ids []string
 	for i, e := range events {
-		id := JobID(stream.Name, e.ID)
+		id := stream.JobID(e.ID)
 		candidates[i] = []string{id}
 		if e.Sequence > 0 {
 			second := id + formatSuffix(group, e.Partition, e.Sequence)
@@ -106,8 +109,10 @@ func (t *Table) FindSlots(ctx context.Context, stream *Stream, group string, eve
 			if r == nil {
 				slots[i].ID = id
 			} else if r.StreamID == stream.ID && r.Group == group && r.isOf(e) {
-				slots[i] = Slot{id, r}
+				slots[i] = Slot{ID: id, Row: r}
 				break
+			} else if r.Group == group && r.isInOtherClass(stream, e) {
+				slots[i].IsDuplicate = true
 			}
 		}
 	}

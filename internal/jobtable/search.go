@@ -188,7 +188,7 @@ func (s *Search) readByID(ctx context.Context, r *indexRange) error {
 	var statements []Statement
 	for i, id := range s.IDs {
 		if IsText(id) {
-			id = JobID(r.Stream.Name, id)
+			id = r.Stream.JobID(id)
 			statements = append(statements, readInto(t.newStatement("list_of_event", id, id+"$"), &found[i], scanCursor))
 		}
 	}
