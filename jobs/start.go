@@ -44,7 +44,7 @@ func (q *queue) startJob(ctx context.Context, d *rheo.Delivery) (row *jobtable.R
 	if err != nil {
 		return nil, err
 	}
-	id := jobtable.JobID(s.owner.Name, d.ID)
+	id := s.owner.JobID(d.ID)
 	q.running.awaitSave(ctx, id)
 	if id == d.ID && jobtable.IsInserted(s.owner.Name, id) && d.Attempt == 1 && d.Progress == "" {
 		row, err = s.startInserted(ctx, id)
@@ -87,6 +87,8 @@ func (s *starter) readAndStart(ctx context.Context) (*jobtable.Row, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case slots[0].IsDuplicate:
+		return nil, errSkipped
 	case slots[0].Row == nil:
 		return s.addRunning(ctx, slots[0].ID)
 	case slots[0].Row.Version == s.version: // the first statement has worked, but its reply was lost
