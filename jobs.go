@@ -239,10 +239,17 @@ func (s *Stream) cancelJobIn(ctx context.Context, tx jobtable.Tx, stream *jobtab
 		r.Skip("")
 		return true
 	}
+	id := stream.JobID(eventID)
 	for _, queue := range stream.Queues {
 		table := jobtable.Open(s.client.store.findJobPool(), queue.Name)
 		err := table.WithSavepoint(ctx, tx, func() error {
-			_, _, err := table.EditInTx(ctx, tx, stream.ID, jobtable.JobID(s.name, eventID), cancel)
+			if !jobtable.IsInserted(s.name, id) { // MySQL would lock the gap of a missing row, and so block inserts
+				hasRow, err := table.HasRow(ctx, tx, id)
+				if !hasRow {
+					return err
+				}
+			}
+			_, _, err := table.EditInTx(ctx, tx, stream.ID, id, cancel)
 			return err
 		})
 		if err != nil && !errors.Is(err, jobtable.ErrMissing) {
@@ -290,6 +297,23 @@ func (s *Stream) followCancel(ctx context.Context, eventID string) {
 		err = pool.RunTx(ctx, func(ctx context.Context, tx jobtable.Tx) error { return s.cancelJobIn(ctx, tx, stream, eventID) })
 	}
 	warnIfJobsAreBehind(ctx, s.client.logger.With(slog.String("stream", s.name)), err)
+}
+
+// followCancelIn is like followCancel in the user's transaction, which is nil if the store can't keep jobs.
+func (s *Stream) followCancelIn(ctx context.Context, tx jobtable.Tx, eventID string) error {
+	if tx == nil {
+		return nil
+	}
+	stream, err := tx.FindStream(ctx, s.name)
+	if err != nil {
+		return err
+	}
+	err = s.cancelJobIn(ctx, tx, stream, eventID)
+	if errors.Is(err, ErrRefused) { // a role that only schedules events needs no right to the job table
+		warnIfJobsAreBehind(ctx, s.client.logger.With(slog.String("stream", s.name)), err)
+		return nil
+	}
+	return err
 }
 
 // chunkEvents yields the events in pages that aren't empty.

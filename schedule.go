@@ -223,10 +223,15 @@ func (s *Stream) cancelIn(ctx context.Context, in *backend, key, name string) (b
 		return s.cancelWithJob(ctx, in.findJobTx(), key, name)
 	}
 	id, err := s.unschedule(ctx, in, key, name)
-	if id != "" && !in.inTx {
-		s.followCancel(ctx, id)
+	if id == "" {
+		return false, err
 	}
-	return id != "", err
+	if in.inTx {
+		err = s.followCancelIn(ctx, in.findJobTx(), id)
+		return err == nil, err
+	}
+	s.followCancel(ctx, id)
+	return true, nil
 }
 
 // unschedule returns the ID of the event, or "" if none was kept from being appended.

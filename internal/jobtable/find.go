@@ -52,6 +52,12 @@ func (t *Table) Find(ctx context.Context, detail Detail, ids ...string) (map[str
 	return byID, nil
 }
 
+// HasRow reports whether tx sees a row with the ID, and locks nothing.
+func (t *Table) HasRow(ctx context.Context, tx Tx, id string) (bool, error) {
+	rows, err := t.readRows(ctx, tx, State, "find", id)
+	return len(rows) > 0, err
+}
+
 // Reread returns the rows as they are now, in the same order, without those that are gone.
 func Reread(ctx context.Context, rows []*Row, detail Detail) (current []*Row, err error) {
 	ids := make(map[*Table][]string)
