@@ -77,29 +77,56 @@ func (c *companion) raiseAttempts(ctx context.Context, record jobtable.Queue, hi
 	stored := info.Config.MaxAttempts
 	isTooLow := countAttempts(stored) < highest
 	switch {
-	case stored == record.RaisedTo:
+	case record.HasRaised(stored):
 	case isTooLow:
 		record.RaisedFrom = stored
 	default: // somebody has chosen this limit for all types
 		record.RaisedFrom = 0
 	}
 	c.formerAttempts.Store(int64(record.RaisedFrom))
-	if !isTooLow {
-		return nil
-	}
-	record.RaisedTo = highest
-	if highest == endlessAttempts {
-		record.RaisedTo = -1
-	}
-	err = c.pool.RecordQueue(ctx, c.stream.Name(), record)
-	if err == nil { // without the ordering, EnsureGroup would log it as a setting that the program lacks
-		_, err = c.stream.EnsureGroup(ctx, c.group.Name(), &rheo.GroupConfig{MaxAttempts: record.RaisedTo, Ordering: info.Config.Ordering})
+	switch {
+	case isTooLow:
+		err = c.storeAttempts(ctx, record, &info.Config, highest)
+	case record.IsRaising() && !c.isRunning.Load(): // only after a restart, so that a deploy's old processes don't interfere
+		err = c.endInterruptedRaise(ctx, record, stored)
 	}
 	if errors.Is(err, rheo.ErrRefused) { // the jobs can run nevertheless
 		c.warn(ctx, "cannot raise the group's MaxAttempts to that of the highest policy", err)
 		return nil
 	}
 	return err
+}
+
+// storeAttempts changes the group and the stream's record, which can't share a transaction. The record must explain the
+// group's limit wherever a crash stops us. If that limit is already a raised one, the record therefore first says that
+// it is changing (see [jobtable.Queue.IsRaising]), and gets the new value last.
+func (c *companion) storeAttempts(ctx context.Context, record jobtable.Queue, config *rheo.GroupConfig, limit int) error {
+	if limit == endlessAttempts {
+		limit = -1
+	}
+	record.RaisedTo = limit
+	interim := record
+	if config.MaxAttempts != record.RaisedFrom {
+		interim.RaisedTo = record.RaisedFrom
+	}
+	if err := c.pool.RecordQueue(ctx, c.stream.Name(), interim); err != nil {
+		return err
+	}
+	// Without the ordering, EnsureGroup would log it as a setting that the program lacks.
+	_, err := c.stream.EnsureGroup(ctx, c.group.Name(), &rheo.GroupConfig{MaxAttempts: limit, Ordering: config.Ordering})
+	if err != nil || interim == record {
+		return err
+	}
+	return c.pool.RecordQueue(ctx, c.stream.Name(), record)
+}
+
+// endInterruptedRaise records the limit that the group has been left with.
+func (c *companion) endInterruptedRaise(ctx context.Context, record jobtable.Queue, stored int) error {
+	record.RaisedTo = stored
+	if stored == record.RaisedFrom { // a starting program has set the group's own limit again
+		record.RaisedFrom = 0
+	}
+	return c.pool.RecordQueue(ctx, c.stream.Name(), record)
 }
 
 // restoreTimeout gives a delivery the HandlerTimeout that the consumer would have had, so that a handler that hangs is

@@ -68,8 +68,9 @@ func open[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X
 		return nil, err
 	}
 	for _, table := range info.JobTables {
-		if table.Group == groupName && table.RaisedTo == config.MaxAttempts && table.RaisedTo != 0 {
-			config.MaxAttempts = table.RaisedFrom // for new classes, which Run raises in its turn
+		record := jobtable.Queue(table)
+		if record.Group == groupName && record.HasRaised(config.MaxAttempts) {
+			config.MaxAttempts = record.RaisedFrom // for new classes, which Run raises in its turn
 		}
 	}
 	q, err := openQueue(ctx, group, txs, options.tableName())

@@ -158,3 +158,11 @@ type Queue struct {
 	RaisedFrom int    `json:"raised_from,omitempty"`
 	RaisedTo   int    `json:"raised_to,omitempty"`
 }
+
+// IsRaising reports whether a raised limit is being raised further, so that the group may have the old value or the new one.
+func (q *Queue) IsRaising() bool { return q.RaisedFrom != 0 && q.RaisedTo == q.RaisedFrom }
+
+// HasRaised reports whether the group's current MaxAttempts comes from a policy, in which case RaisedFrom is its own.
+func (q *Queue) HasRaised(maxAttempts int) bool {
+	return q.IsRaising() || q.RaisedFrom != 0 && q.RaisedTo == maxAttempts
+}

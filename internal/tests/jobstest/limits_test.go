@@ -1,0 +1,94 @@
+package jobstest_test
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/jobs"
+	"github.com/rheo-go/rheo/store/sqlitestore"
+)
+
+// dyingStore ends its process's work just before or after a change of a group.
+type dyingStore struct {
+	*sqlitestore.Store
+	die          context.CancelFunc
+	isAfterWrite bool
+}
+
+func (s *dyingStore) EnsureGroup(ctx context.Context, stream, name string, config rheo.GroupConfig, after []int64) (err error) {
+	if s.isAfterWrite {
+		err = s.Store.EnsureGroup(ctx, stream, name, config, after)
+	}
+	s.die()
+	return cmp.Or(err, context.Canceled)
+}
+
+func (b *testbed) dieWhileRaising(attempts int, isAfterWrite bool) {
+	ctx, die := context.WithCancel(b.t.Context())
+	defer die()
+	store := &dyingStore{Store: sqlitestore.New(b.db, &sqlitestore.Options{Logger: quiet}), die: die, isAfterWrite: isAfterWrite}
+	defer store.Close()
+	table, err := jobs.Open(ctx, rheo.New(store, &rheo.Options{Logger: quiet}), rheo.NewTransactor(b.db, b.db.BeginTx, nil), "mail", nil)
+	must(b.t, err)
+	must(b.t, table.Run(ctx, rheo.Route(jobs.Handle(table, Export, succeed, rheo.Policy{MaxAttempts: attempts})), nil))
+}
+
+func TestCrashWhileRaisingAttemptsKeepsTheFormerLimit(t *testing.T) {
+	// These are the policies of the version before the crash, of the one that crashes, and of the next.
+	for _, c := range []struct{ before, dying, next int }{{5, 8, 8}, {5, 8, 5}, {5, 8, 0}, {5, -1, 10}, {0, 8, 8}} {
+		for _, isAfterWrite := range []bool{false, true} {
+			t.Run(fmt.Sprint(c, isAfterWrite), func(t *testing.T) {
+				inFakeTime(t, func(b *testbed) {
+					b.openMailer().configure("mail", &rheo.GroupConfig{MaxAttempts: 3, MaxRetryDelay: time.Second})
+					fail := func(context.Context, *rheo.Delivery, string) error { return errBusy }
+					start := func(m *mailer, attempts int) (stop func()) {
+						return m.start(rheo.Route(
+							jobs.Handle(m.Table, Export, fail, rheo.Policy{MaxAttempts: attempts}), jobs.Handle(m.Table, Import, fail, rheo.Policy{}),
+						), &rheo.ConsumerOptions{IgnoreOutages: true})
+					}
+					expectAttempts := func(m *mailer, event rheo.Event, want int) {
+						b.t.Helper()
+						expect(b.t, m.awaitStatus(m.add(event), jobs.Failed).Attempt, want)
+					}
+					m := b.openMailer()
+					stop := start(m, c.before)
+					expectAttempts(m, Import.New("", ""), 3)
+					stop()
+					b.dieWhileRaising(c.dying, isAfterWrite)
+
+					m = b.openMailer(jobs.Low)
+					start(m, c.next)
+					expectAttempts(m, Import.New("", ""), 3)
+					expectAttempts(m, jobs.WithPriority(Import.New("", ""), jobs.Low), 3)
+					expectAttempts(m, Export.New("", ""), max(c.next, 3))
+
+					m.configure("mail", &rheo.GroupConfig{MaxAttempts: 12}) // nobody may mistake this for the interrupted raise
+					passTime(2 * time.Minute)
+					expectAttempts(m, Import.New("", ""), 12)
+				})
+			})
+		}
+	}
+}
+
+// The next version has no policy, and its start sets the group's own limit again.
+func TestInterruptedRaiseThatIsNoLongerNeeded(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		m := b.openMailer()
+		config := &rheo.GroupConfig{MaxAttempts: 3, MaxRetryDelay: time.Second}
+		m.configure("mail", config)
+		b.dieWhileRaising(5, true)
+		b.dieWhileRaising(8, false)
+		m.configure("mail", config)
+		fail := func(context.Context, *rheo.Delivery, string) error { return errBusy }
+		m.start(m.route(fail, fail), &rheo.ConsumerOptions{IgnoreOutages: true})
+		expect(b.t, m.awaitStatus(m.add(Import.New("", "")), jobs.Failed).Attempt, 3)
+		m.configure("mail", &rheo.GroupConfig{MaxAttempts: 12})
+		passTime(2 * time.Minute)
+		expect(b.t, m.awaitStatus(m.add(Import.New("", "")), jobs.Failed).Attempt, 12)
+	})
+}
