@@ -34,7 +34,7 @@ type newJob struct {
 func (c *classes) prepareJobs(requests []Request, batchID string) (jobs []*newJob, err error) {
 	jobs = make([]*newJob, len(requests))
 	for i := range requests {
-		jobs[i], err = c.prepareMember(&requests[i], batchID)
+		jobs[i], err = c.prepareJob(&requests[i], batchID)
 		if err != nil {
 			return nil, fmt.Errorf("job %d of %d: %w", i+1, len(requests), err)
 		}
@@ -42,9 +42,7 @@ func (c *classes) prepareJobs(requests []Request, batchID string) (jobs []*newJo
 	return jobs, nil
 }
 
-func (c *classes) prepareJob(request *Request) (*newJob, error) { return c.prepareMember(request, "") }
-
-func (c *classes) prepareMember(request *Request, batchID string) (job *newJob, err error) {
+func (c *classes) prepareJob(request *Request, batchID string) (job *newJob, err error) {
 	if request.Event.ID != "" {
 		return nil, errkind.Invalidf("event", "has the ID %q, but Insert chooses its own; "+
 			"to run a job once for each ID, pass the event to the stream's Append or Schedule", request.Event.ID)

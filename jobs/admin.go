@@ -104,7 +104,7 @@ func (a *Admin) get(ctx context.Context, id string) (Record, error) {
 		}
 	}
 	if found != nil {
-		return addMembers(ctx, s.newRecord(found), found.Table)
+		return addMembers(ctx, s.newRecord(found), found)
 	}
 	for r, err := range s.listRowless(ctx, true) {
 		if err != nil {
@@ -115,11 +115,11 @@ func (a *Admin) get(ctx context.Context, id string) (Record, error) {
 	return Record{}, newNotFoundError(id)
 }
 
-func addMembers(ctx context.Context, record Record, table *jobtable.Table) (Record, error) {
-	if record.EventID != "" {
+func addMembers(ctx context.Context, record Record, r *jobtable.Row) (Record, error) {
+	if !r.IsUnpublished() {
 		return record, nil
 	}
-	counts, err := table.CountMembers(ctx, record.ID)
+	counts, err := r.Table.CountMembers(ctx, r.ID)
 	batch := newBatch(counts)
 	record.Batch = &batch
 	return record, err

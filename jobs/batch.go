@@ -83,7 +83,7 @@ func (t *Table[X]) InsertBatchTx(ctx context.Context, tx X, members []Request, l
 
 // prepareBatch returns the members, followed by the last job.
 func (c *classes) prepareBatch(members []Request, last rheo.Event) ([]*newJob, error) {
-	waiting, err := c.prepareJob(&Request{Event: WithBatch(last, Batch{})})
+	waiting, err := c.prepareJob(&Request{Event: WithBatch(last, Batch{})}, "")
 	if err == nil { // the event must still be valid with the counts that it will get
 		largest := WithBatch(waiting.event, Batch{Succeeded: math.MaxInt32, Failed: math.MaxInt32, Cancelled: math.MaxInt32})
 		err = rheohook.Jobs.PrepareEvent(waiting.queue.stream, &largest)

@@ -80,8 +80,7 @@ func (q *queue) cancelKey(ctx context.Context, key string) (changed int, err err
 		}
 		all = append(all, rows...)
 	}
-	waiting, others := splitRows(all, (*jobtable.Row).IsUnpublished)
-	for _, rows := range [][]*jobtable.Row{waiting, others} { // or cancelling a batch's members would start its last job
+	for _, rows := range splitForCancel(all) {
 		n, err := jobtable.EditAll(ctx, rows, (*jobtable.Row).Cancel)
 		changed += n
 		if err != nil {
@@ -89,4 +88,10 @@ func (q *queue) cancelKey(ctx context.Context, key string) (changed int, err err
 		}
 	}
 	return changed, nil
+}
+
+// splitForCancel puts the waiting jobs before the others, because cancelling a batch's members first would start its last job.
+func splitForCancel(rows []*jobtable.Row) [][]*jobtable.Row {
+	waiting, others := splitRows(rows, (*jobtable.Row).IsUnpublished)
+	return [][]*jobtable.Row{waiting, others}
 }

@@ -28,7 +28,7 @@ func (t *Table[X]) Insert(ctx context.Context, event rheo.Event, delay time.Dura
 
 // InsertAt is like [Table.Insert], for a job that runs at the given time, or at once if that has passed.
 func (t *Table[X]) InsertAt(ctx context.Context, event rheo.Event, at time.Time) (id string, isNew bool, err error) {
-	job, err := t.classes.prepareJob(&Request{Event: event, At: at})
+	job, err := t.classes.prepareJob(&Request{Event: event, At: at}, "")
 	if err != nil {
 		return "", false, wrapError(insertAction, err)
 	}
@@ -48,7 +48,7 @@ func (t *Table[X]) InsertTx(ctx context.Context, tx X, event rheo.Event, delay t
 
 // InsertAtTx is like [Table.InsertAt], but runs in your transaction, as [Table.InsertTx] does.
 func (t *Table[X]) InsertAtTx(ctx context.Context, tx X, event rheo.Event, at time.Time) (id string, isNew bool, err error) {
-	job, err := t.classes.prepareJob(&Request{Event: event, At: at})
+	job, err := t.classes.prepareJob(&Request{Event: event, At: at}, "")
 	if err != nil {
 		return "", false, wrapError(insertAction, err)
 	}

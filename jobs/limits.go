@@ -32,7 +32,8 @@ const (
 	endlessTimeout  = 100 * 365 * 24 * time.Hour
 )
 
-func countAttempts(limit int) int {
+// normalizeAttempts makes limits comparable, so that none is higher than an endless one.
+func normalizeAttempts(limit int) int {
 	if limit < 0 {
 		return endlessAttempts
 	}
@@ -42,7 +43,7 @@ func countAttempts(limit int) int {
 func (h *highestPolicy) add(policy *rheo.Policy) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.attempts = max(h.attempts, countAttempts(policy.MaxAttempts))
+	h.attempts = max(h.attempts, normalizeAttempts(policy.MaxAttempts))
 	h.timeout = max(h.timeout, policy.Timeout)
 	if policy.Timeout < 0 {
 		h.timeout = endlessTimeout
@@ -75,7 +76,7 @@ func (c *companion) raiseAttempts(ctx context.Context, record jobtable.Queue, hi
 		return err
 	}
 	stored := info.Config.MaxAttempts
-	isTooLow := countAttempts(stored) < highest
+	isTooLow := normalizeAttempts(stored) < highest
 	switch {
 	case record.HasRaised(stored):
 	case isTooLow:

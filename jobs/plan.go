@@ -122,8 +122,7 @@ func (s *selection) planCancel(ctx context.Context, withScheduled bool) (*Plan, 
 			p.addRow(r)
 		}
 	}
-	waiting, others := splitRows(p.rows, (*jobtable.Row).IsUnpublished)
-	p.rows = slices.Concat(waiting, others) // or cancelling a batch's members would start its last job
+	p.rows = slices.Concat(splitForCancel(p.rows)...)
 	return p, nil
 }
 

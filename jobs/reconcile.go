@@ -11,7 +11,6 @@ import (
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/internal/rheohook"
-	"github.com/rheo-go/rheo/internal/timing"
 )
 
 // An event can end without its handler knowing: it keeps crashing the process, or an operator gives it up in flight or
@@ -41,13 +40,17 @@ func (c *companion) keepReconciling(ctx context.Context) {
 	tasks.Wait()
 }
 
+// repeat is like repeatAfterWait, but takes the first step at once and logs the errors.
 func (c *companion) repeat(ctx context.Context, interval time.Duration, warning string, step func() error) {
-	for ctx.Err() == nil {
+	stepOrWarn := func(ctx context.Context) {
 		if err := step(); err != nil {
 			c.warn(ctx, warning, err)
 		}
-		timing.WaitUnlessEnded(interval, ctx.Done())
 	}
+	if ctx.Err() == nil {
+		stepOrWarn(ctx)
+	}
+	repeatAfterWait(ctx, interval, stepOrWarn)
 }
 
 // AfterDrain checks the oldest jobs that are due but unfinished, because a drain is often over before keepReconciling has
