@@ -31,7 +31,7 @@ const (
 type Job struct {
 	// ID is what [Table.Insert] returned. For an event from Append, Schedule or Repeat, it is the stream's name and the
 	// event's ID, joined by a slash. If another event or group already has that ID, the group's name and the event's
-	// position follow.
+	// position follow. A periodic job's ID starts with the queue's name, whatever its priority.
 	ID string
 	// Stream, Type, Key and Args come from the job's event. Args is its payload, as JSON.
 	Stream, Type, Key, Args string
