@@ -20,7 +20,8 @@
 -- the mark.
 --
 -- It finds rows again by ctid, which is fast even with bad statistics. ctids aren't unique in a partitioned table, so
--- it also compares the primary key, adding 0 to stop the planner from using that index.
+-- it also compares the primary key, in ways that stop the planner from using that index. The serials are in a subquery,
+-- which is hashed once, and IS TRUE keeps that from becoming a join.
 CREATE OR REPLACE FUNCTION {move_events}(
     of_stream bigint, waits boolean, max_events integer, max_bytes integer, OUT last_serial bigint, OUT newest_serial bigint, OUT dropped json,
     OUT types text[]
