@@ -19,6 +19,7 @@ import (
 
 var (
 	errTakenOver      = fmt.Errorf("%w: another run has changed the job", rheo.ErrStaleLease)
+	errIDTaken        = fmt.Errorf("%w: its ID has just been taken", errTakenOver)
 	errSkipped        = errors.New("the job has finished") // its event only needs to be acknowledged
 	errTwinIsStopping = errors.New("a cancelled twin is still running")
 )
@@ -54,7 +55,13 @@ func (q *queue) startJob(ctx context.Context, d *rheo.Delivery) (row *jobtable.R
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
-	row, err = s.readAndStart(ctx)
+	const maxReads = 3 // each class can have an event with this ID
+	for range maxReads {
+		row, err = s.readAndStart(ctx)
+		if !errors.Is(err, errIDTaken) {
+			break
+		}
+	}
 	if errors.Is(err, jobtable.ErrStreamChanged) { // for the next delivery, because this one may be from the deleted stream
 		_, _ = q.refreshStream(ctx)
 	}
@@ -106,7 +113,7 @@ func (s *starter) addRunning(ctx context.Context, id string) (*jobtable.Row, err
 	row := s.newRun(queued)
 	isAdded, _, err := s.table.Add(ctx, row)
 	if err == nil && !isAdded {
-		err = errTakenOver
+		err = errIDTaken
 	}
 	return row, err
 }
@@ -125,7 +132,7 @@ func (s *starter) addUnique(ctx context.Context, row *jobtable.Row) (*jobtable.R
 	case err != nil:
 		return nil, err
 	case !isAdded:
-		return nil, errTakenOver
+		return nil, errIDTaken
 	}
 	return s.takeOver(ctx, row)
 }

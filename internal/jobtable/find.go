@@ -166,7 +166,8 @@ func isOccurrence(id string) bool {
 // isInOtherClass reports whether a row that has the ID of the event's job belongs to another class of the same queue.
 func (r *Row) isInOtherClass(stream *Stream, e *match.Event) bool {
 	isOfQueue := cmp.Or(r.queueID, r.StreamID) == cmp.Or(stream.QueueID, stream.ID)
-	return isOfQueue && r.StreamID != stream.ID && (r.Key == e.Key || r.IsErased)
+	isSameJob := r.Type == e.Type && (r.Key == e.Key || r.IsErased)
+	return isOfQueue && r.StreamID != stream.ID && isSameJob
 }
 
 // FindRows returns the rows of those events that have one.

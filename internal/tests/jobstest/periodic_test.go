@@ -137,12 +137,17 @@ func TestOtherJobsWithTheSameIDRunInEachClass(t *testing.T) {
 			sameKey.ID = "invoice/7"
 			otherKey := Export.New(string(priority), "job")
 			otherKey.ID = "sync/2030-01-07T08:00:00Z"
-			_, err := m.classStream(priority).Append(b.t.Context(), sameKey, otherKey)
+			otherType := Export.New("alice", "job")
+			if priority == jobs.High {
+				otherType = Import.New("alice", "job")
+			}
+			otherType.ID = "report/2030-01-07T08:00:00Z"
+			_, err := m.classStream(priority).Append(b.t.Context(), sameKey, otherKey, otherType)
 			must(b.t, err)
 		}
 		log := new(workLog)
-		m.drain(m.route(log.workFor(0, nil), succeed), nil)
-		expect(b.t, log.String(), "4 job")
+		m.drain(m.route(log.workFor(0, nil), log.workFor(0, nil)), nil)
+		expect(b.t, log.String(), "6 job")
 	})
 }
 
