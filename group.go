@@ -300,7 +300,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if err != nil {
 		return err
 	}
-	c.MaxAttempts = g.keepRaisedAttempts(&stream, c.MaxAttempts)
+	c.MaxAttempts = g.keepRaisedAttempts(ctx, &stream, c.MaxAttempts)
 	after, err := g.stream.resolveIn(ctx, &stream, start)
 	if err != nil {
 		return err

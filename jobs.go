@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/store"
@@ -32,14 +33,17 @@ type JobTable struct {
 }
 
 // keepRaisedAttempts keeps a program that sets its group's MaxAttempts at each start from taking attempts away from the
-// jobs whose policies have raised it.
-func (g *Group) keepRaisedAttempts(stream *StreamInfo, wanted int) int {
-	for _, table := range stream.JobTables {
-		if table.Group == g.name && table.RaisedFrom == wanted && wanted != 0 {
-			return table.RaisedTo
-		}
+// jobs whose policies have raised it. An operator can still lower it.
+func (g *Group) keepRaisedAttempts(ctx context.Context, stream *StreamInfo, wanted int) int {
+	i := slices.IndexFunc(stream.JobTables, func(table JobTable) bool { return table.Group == g.name && table.RaisedFrom == wanted })
+	if i < 0 || wanted == 0 || g.stream.client.role == changes.Operator {
+		return wanted
 	}
-	return wanted
+	info, err := g.readInfo(store.AllowPending(ctx))
+	if err != nil || info.Config.MaxAttempts != stream.JobTables[i].RaisedTo {
+		return wanted
+	}
+	return info.Config.MaxAttempts
 }
 
 // groupJobs is the rows of one group.

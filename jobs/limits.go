@@ -98,6 +98,16 @@ func (c *companion) raiseAttempts(ctx context.Context, record jobtable.Queue, hi
 	return err
 }
 
+// readFormerAttempts is for a table from New, whose group may have been raised while its program used Open.
+func (c *companion) readFormerAttempts(ctx context.Context) error {
+	for _, record := range c.known.Load().Queues {
+		if record.Name == c.table.Name && record.Group == c.group.Name() {
+			return c.raiseAttempts(ctx, record, 0)
+		}
+	}
+	return nil
+}
+
 // storeAttempts changes the group and the stream's record, which can't share a transaction. The record must explain the
 // group's limit wherever a crash stops us. If that limit is already a raised one, the record therefore first says that
 // it is changing (see [jobtable.Queue.IsRaising]), and gets the new value last.

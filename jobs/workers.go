@@ -114,11 +114,11 @@ const cannotPrepare = "cannot read the queue's settings; trying again"
 
 // prepare returns the classes to run. For a table from Open, it reads their retention and raises their attempts.
 func (w *workers) prepare(ctx context.Context) (existing []*companion, err error) {
-	if !w.classes.isFromOpen {
-		return w.companions, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
+	if !w.classes.isFromOpen {
+		return w.companions, w.companions[0].readFormerAttempts(ctx)
+	}
 	var names []string
 	for _, c := range w.companions {
 		names = append(names, c.stream.Name())

@@ -92,3 +92,31 @@ func TestInterruptedRaiseThatIsNoLongerNeeded(t *testing.T) {
 		expect(b.t, m.awaitStatus(m.add(Import.New("", "")), jobs.Failed).Attempt, 12)
 	})
 }
+
+func TestRaisedAttemptsEndWithTheirPolicy(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		ctx := b.t.Context()
+		m := b.openMailer()
+		own := &rheo.GroupConfig{MaxAttempts: 2}
+		m.configure("mail", own)
+		m.drain(rheo.Route(jobs.Handle(m.Table, Export, succeed, rheo.Policy{MaxAttempts: 20})), nil)
+
+		var err error
+		m.Table, err = jobs.New(ctx, m.configure("mail", own), m.txs, nil)
+		must(b.t, err)
+		id := m.add(Export.New("", ""))
+		stop := m.start(m.route(new(workLog).workFor(0, context.DeadlineExceeded), succeed), &rheo.ConsumerOptions{IgnoreOutages: true})
+		passTime(time.Minute)
+		stop()
+		expect(b.t, fmt.Sprint(m.job(id).Status, " ", m.job(id).Attempt), "failed 2")
+
+		store := sqlitestore.New(b.db, &sqlitestore.Options{Logger: quiet})
+		defer store.Close()
+		operator := rheo.New(store, &rheo.Options{Logger: quiet, IsOperator: true})
+		_, err = operator.Stream("mail").EnsureGroup(ctx, "workers", own)
+		must(b.t, err)
+		info, err := m.configure("mail", own).Info(ctx)
+		must(b.t, err)
+		expect(b.t, info.Config.MaxAttempts, 2)
+	})
+}
