@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/jobtable"
 )
 
 // Repeat registers a periodic job, which is added on a schedule for as long as [Table.Run] runs. Each occurrence runs once,
@@ -16,7 +17,7 @@ import (
 // reaches a worker first, and its other event is skipped unless the job has been removed for its age by then.
 func (t *Table[X]) Repeat(name string, times rheo.Recurrence, event rheo.Event) {
 	t.classes.periodic.add(func(ctx context.Context) error {
-		event := event
+		event := withEntry(event, jobtable.PeriodicEntry, "true")
 		q, err := t.classes.choose(&event)
 		if err != nil {
 			return wrapError("repeat the job "+name, err)

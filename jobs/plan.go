@@ -8,7 +8,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/jobtable"
-	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/store"
 )
@@ -219,14 +218,9 @@ func (p *Plan) cancelRowless(ctx context.Context, planned []*jobtable.Row, outco
 	if err := p.eraseIfGone(ctx, added); err != nil {
 		return err
 	}
-	var own []*jobtable.Row
-	for _, r := range missed {
-		event := r.Event(1)
-		found, err := r.Table.FindRows(ctx, &jobtable.Stream{Name: r.Stream, ID: r.StreamID}, r.Group, []*match.Event{&event})
-		if err != nil {
-			return err
-		}
-		own = append(own, found...)
+	own, err := jobtable.FindAdded(ctx, missed)
+	if err != nil {
+		return err
 	}
 	outcome.skip(changedMeanwhile, len(missed)-len(own))
 	return cancelRows(ctx, own, outcome)

@@ -118,7 +118,7 @@ func (t *Table) FindSlots(ctx context.Context, stream *Stream, group string, eve
 			} else if r.StreamID == stream.ID && r.Group == group && r.isOf(e) {
 				slots[i] = Slot{ID: id, Row: r}
 				break
-			} else if r.Group == group && r.isInOtherClass(stream, e) {
+			} else if r.Group == group && e.Metadata[PeriodicEntry] != "" && r.isInOtherClass(stream, e) {
 				slots[i].IsDuplicate = true
 			}
 		}
@@ -136,6 +136,9 @@ func (r *Row) isOf(e *match.Event) bool {
 // When a periodic job changes its priority, two classes can get the same occurrence, because the former one still has it
 // scheduled or an older program is still running. Both events have the ID "digest/2030-01-07T08:00:00Z", so we give both
 // the job ID "mail/digest/2030-01-07T08:00:00Z". The table's primary key then lets only one class add that row.
+
+// PeriodicEntry is the metadata entry of an occurrence's event, which tells it from a user's event with such an ID. It is stored.
+const PeriodicEntry = "rheo_periodic"
 
 // ChoosePrefix returns the name with which the ID of one of the stream's jobs starts. That is the stream's own name, or the
 // queue's for an occurrence of a periodic job. Pass the ID of the job or of its event.
@@ -168,6 +171,34 @@ func (r *Row) isInOtherClass(stream *Stream, e *match.Event) bool {
 	isOfQueue := cmp.Or(r.queueID, r.StreamID) == cmp.Or(stream.QueueID, stream.ID)
 	isSameJob := r.Type == e.Type && (r.Key == e.Key || r.IsErased)
 	return isOfQueue && r.StreamID != stream.ID && isSameJob
+}
+
+// FindAdded returns the rows that jobs have got since they were found without one.
+func FindAdded(ctx context.Context, rowless []*Row) (added []*Row, err error) {
+	for _, old := range rowless {
+		rows, err := old.Table.Find(ctx, State, old.ID)
+		if err != nil {
+			return nil, err
+		}
+		r := rows[old.ID]
+		if r != nil && r.isAddedFor(old) {
+			added = append(added, r)
+		}
+	}
+	return added, nil
+}
+
+func (r *Row) isAddedFor(rowless *Row) bool {
+	e := rowless.Event(1)
+	switch {
+	case r.Group != rowless.Group:
+		return false
+	case r.StreamID != rowless.StreamID:
+		return e.Metadata[PeriodicEntry] != "" && r.isInOtherClass(&Stream{ID: rowless.StreamID, QueueID: rowless.queueID}, &e)
+	case rowless.Sequence == 0: // it was scheduled
+		return r.Type == e.Type && r.Key == e.Key
+	}
+	return r.isOf(&e)
 }
 
 // FindRows returns the rows of those events that have one.

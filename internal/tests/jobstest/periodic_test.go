@@ -105,6 +105,7 @@ func TestClassesRaceForOccurrences(t *testing.T) {
 		var events []rheo.Event
 		for i := range count {
 			event := Export.New(fmt.Sprint("key-", i), "digest")
+			event.Metadata = map[string]string{"rheo_periodic": "true"} // as from Repeat
 			if i%2 == 0 {
 				event = jobs.Unique(event)
 			}
@@ -142,12 +143,15 @@ func TestOtherJobsWithTheSameIDRunInEachClass(t *testing.T) {
 				otherType = Import.New("alice", "job")
 			}
 			otherType.ID = "report/2030-01-07T08:00:00Z"
-			_, err := m.classStream(priority).Append(b.t.Context(), sameKey, otherKey, otherType)
+			otherKey.Metadata = map[string]string{"rheo_periodic": "true"}
+			otherType.Metadata = otherKey.Metadata
+			otherPayload := Export.New("alice", string(priority))
+			otherPayload.ID = "export/2030-01-07T08:00:00Z"
+			_, err := m.classStream(priority).Append(b.t.Context(), sameKey, otherKey, otherType, otherPayload)
 			must(b.t, err)
 		}
-		log := new(workLog)
-		m.drain(m.route(log.workFor(0, nil), log.workFor(0, nil)), nil)
-		expect(b.t, log.String(), "6 job")
+		m.drain(m.route(succeed, succeed), nil)
+		expect(b.t, b.count("rheo_jobs WHERE status = 'succeeded'"), 8)
 	})
 }
 
@@ -187,4 +191,19 @@ func TestOperatorActsOnAnUrgentOccurrence(t *testing.T) {
 		must(t, err)
 		expect(t, describe(id), id+" mail:high cancelled")
 	})
+}
+
+func TestPlanCancelsAnOccurrenceThatHasStartedMeanwhile(t *testing.T) {
+	for _, priority := range []jobs.Priority{jobs.Normal, jobs.High} {
+		t.Run(string(priority), func(t *testing.T) {
+			inFakeTime(t, func(b *testbed) {
+				m := b.openPeriodic(priority, fixedTimes{time.Now().Add(10 * time.Second)}, Export.New("key", ""))
+				m.start(m.route(new(workLog).workFor(time.Minute, nil), succeed), nil)
+				passTime(5 * time.Second)
+				plan, err := b.admin().PlanCancel(b.t.Context(), jobs.Filter{Filter: rheo.Filter{Keys: []string{"key"}}})
+				passTime(10 * time.Second)
+				expect(b.t, b.apply(plan, err), "1 of 1")
+			})
+		})
+	}
 }
