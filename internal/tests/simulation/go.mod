@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/internal/tests/simulation
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270108181933-cb5d1864ab8e
+	github.com/rheo-go/rheo v0.0.0-20270108210117-3b8447964f2a
 	go.uber.org/goleak v1.3.0
 )
 
