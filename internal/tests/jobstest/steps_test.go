@@ -104,7 +104,7 @@ func TestStartLosesARace(t *testing.T) {
 
 		worker = b.interruptBefore(`INSERT INTO "rheo_jobs"`, func() { b.eraseKeys("secret") })
 		b.append(Export.New("secret", "secret"))
-		expect(t, worker.deliver(worker.fetch(), b.mustNotRun) == nil, false)
+		must(t, worker.deliver(worker.fetch(), b.mustNotRun)) // the start reads the erasure's row, and skips the job
 		expect(t, b.countSecrets(), 0)
 	})
 }
