@@ -187,32 +187,6 @@ func (v *view) offer(name string, s selection, chosen ...failure) offer {
 	}
 }
 
-// actionCommand returns the rheo command that is equivalent to an action. It lists the events' IDs or, if there are
-// many, the flags that select them. It returns "" if no short command selects exactly these events.
-func (v *view) actionCommand(name string, s selection, chosen []failure) string {
-	const (
-		few  = 3
-		most = 2 * lettersOnPage
-	)
-	var words []string
-	flags, hasFlags := s.flags()
-	switch {
-	case actions[name].concerns == nil:
-	case len(chosen) > few && hasFlags && !v.searchesShownPayload(&s.Search):
-		words = flags
-	case len(chosen) > most, len(chosen) == 0, slices.ContainsFunc(chosen, func(f failure) bool { return !f.isRead() }):
-		return ""
-	default:
-		for i := range chosen {
-			words = append(words, "--id", chosen[i].ID)
-		}
-	}
-	if name == giveUpInFlight {
-		return v.Command(giveUp, []string{s.Stream, s.Group}, append(words, "--in-flight")...)
-	}
-	return v.Command(name, []string{s.Stream, s.Group}, words...)
-}
-
 const auditMessage = "somebody has changed events in the dashboard"
 
 // serveAction performs an action, and redirects to a page that shows the result.

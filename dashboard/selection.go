@@ -110,18 +110,6 @@ func (s selection) filter(failures []failure) []failure {
 	})
 }
 
-// flags returns the equivalent command-line flags. ok is false if flags can't express the selection.
-func (s selection) flags() (flags []string, ok bool) {
-	if s.Search.FailedSince != "" && !s.Until.IsZero() { // leave out later failures, as the button does
-		s.Search.FailedBefore = s.Until.Add(time.Microsecond).UTC().Format(time.RFC3339Nano)
-	}
-	flags = s.Search.flags()
-	if s.HasReason {
-		flags = append(flags, "--reason", s.Reason)
-	}
-	return flags, len(s.Events) == 0 && !s.isEmpty() && (!s.HasReason || s.Reason != "" && s.Search.Error == "")
-}
-
 func (s selection) returnPage(a action) (name string, q url.Values) {
 	list, _ := url.ParseQuery(s.List)
 	switch {
