@@ -172,7 +172,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 		"headline": reasons.Headline, "seen": formatSeen, "work": formatWork, "due": formatDue,
 		"line": formatLine, "show": showControls, "shorten": shorten, "axis": func() []axisMark { return axisOfAges },
 	})
-	shared = template.Must(shared.ParseFS(templateFiles, "frame.html", "parts.html", "pictures.html", "event.html"))
+	shared = template.Must(shared.ParseFS(templateFiles, "frame.html", "parts.html", "search.html", "pictures.html", "event.html"))
 	all := make(map[string]*template.Template)
 	names := []string{"error", "overtaken"}
 	for _, p := range pages {
