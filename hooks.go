@@ -25,6 +25,10 @@ func init() {
 		SamplePending:       (*Group).samplePending,
 		SampleDeadLetters:   (*Group).sampleDeadLetters,
 		NextScheduled:       (*Client).findNextScheduled,
+		LimitKeeperOf:       func(c *Client) store.LimitKeeper { return c.store },
+		WithReplayEnd:       withReplayEnd,
+		RetryNow:            (*Group).retryEventsNow,
+		EndKeyThrottle:      (*Group).endKeyThrottle,
 		SimulateProcess:     func(c *Client) { c.consumers.SimulateProcess() },
 	}
 	storehook.RegisteredForJobs = storehook.JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, StreamInfo, DrainResult, Health, Policy, Handler]{

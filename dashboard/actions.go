@@ -268,6 +268,9 @@ func (v *view) runAction(ctx context.Context, a action, s selection, form url.Va
 
 // Done describes the result of the action that redirected to this page, if any.
 func (v *view) Done() string {
+	if v.message != "" {
+		return v.message
+	}
 	if a, ok := jobActions[v.Query.Get("did")]; ok {
 		return v.describeJobAction(a)
 	}

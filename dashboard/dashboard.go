@@ -51,6 +51,7 @@ type Dashboard struct {
 	reads     reads
 	history   history
 	letters   consumerLetters
+	tickets   *tickets
 	logPanic  sync.Once
 }
 
@@ -86,7 +87,7 @@ type Options struct {
 //
 // From now until you call Close, the dashboard samples every group's progress once a minute for its charts.
 func New(client *rheo.Client, options *Options) *Dashboard {
-	d := &Dashboard{client: client, admin: jobs.NewAdmin(client)}
+	d := &Dashboard{client: client, admin: jobs.NewAdmin(client), tickets: newTickets(client)}
 	if options != nil {
 		d.options = *options
 	}
@@ -136,7 +137,9 @@ func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case isPage && page.isLive && strings.Contains(r.Header.Get("Accept"), "text/event-stream"):
 		d.serveUpdates(w, r, page)
 	case isPage:
-		d.newView(r).writePage(w, r, page)
+		v := d.newView(r)
+		v.message = d.tickets.takeMessage(r.Context(), ticket(v.Query.Get(messageField)))
+		v.writePage(w, r, page)
 	case name == "job-data":
 		d.serveJobData(w, r)
 	case name == "payload":

@@ -56,7 +56,8 @@ type view struct {
 	User       string    // "" if the visitor has read-only access
 	Progress   *progress // stale if StoreError is set, and nil if the store has never responded
 	StoreError error
-	status     int // the HTTP status of a page that has loaded, if it is not 200
+	message    string // the result of the action that has led to this page
+	status     int    // the HTTP status of a page that has loaded, if it is not 200
 }
 
 func (d *Dashboard) newView(r *http.Request) *view {
@@ -174,7 +175,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	})
 	shared = template.Must(shared.ParseFS(templateFiles, "frame.html", "parts.html", "search.html", "pictures.html", "event.html"))
 	all := make(map[string]*template.Template)
-	names := []string{"error", "overtaken"}
+	names := []string{"error", "overtaken", "report"}
 	for _, p := range pages {
 		names = append(names, p.name)
 	}

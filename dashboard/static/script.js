@@ -45,6 +45,8 @@ function showLatest() {
   if (!latest) return;
   const page = parse(latest);
   document.title = page.title;
+  const done = document.querySelector("main > .done"); // the server sends an action's result only once
+  if (done) page.getElementById("main").prepend(done.cloneNode(true));
   // A steady part doesn't shrink, so that a message that comes and goes doesn't keep moving what is below it.
   for (const part of document.querySelectorAll("[data-steady]")) part.style.minHeight = part.offsetHeight + "px";
   for (const id of ["nav", "main"]) merge(document.getElementById(id), page.getElementById(id));

@@ -31,6 +31,15 @@ type Funcs[Client, Store, Group, GroupInfo, Delivery, PendingEvent, DeadLetter, 
 	// NextScheduled is like rheo.Client.ScheduleInfos, but does not count the events.
 	NextScheduled func(c *Client, ctx context.Context, streams []string) (map[string]ScheduleInfo, error)
 
+	// LimitKeeperOf returns the client's store, whose methods return rheo.ErrUnsupported if it keeps no records.
+	LimitKeeperOf func(c *Client) store.LimitKeeper
+	// WithReplayEnd makes rheo.Group.Replay leave out the events after the given sequence number of each partition.
+	WithReplayEnd func(ctx context.Context, last []int64) context.Context
+	// RetryNow is like rheo.Group.RetryNow for the given events.
+	RetryNow func(g *Group, ctx context.Context, events ...PendingEvent) (int, error)
+	// EndKeyThrottle is the second half of rheo.Group.RetryKeyNow.
+	EndKeyThrottle func(g *Group, ctx context.Context, key string) (wasThrottled bool, err error)
+
 	// SimulateProcess makes a client behave as if it were in a separate process. Only tests use it.
 	SimulateProcess func(c *Client)
 }
