@@ -31,7 +31,18 @@ type history struct {
 
 type sample struct {
 	at     time.Time
-	groups map[groupID]rheo.Sample
+	groups map[groupVersion]rheo.Sample
+}
+
+// groupVersion tells a group from a deleted one with the same name, whose samples would distort its rates.
+type groupVersion struct {
+	groupID
+	id        string
+	createdAt int64
+}
+
+func versionOf(g *rheo.GroupInfo) groupVersion {
+	return groupVersion{groupID{g.Stream, g.Name}, g.ID, g.CreatedAt.UnixMicro()}
 }
 
 type groupID struct{ Stream, Group string }
@@ -50,13 +61,13 @@ type point struct {
 
 // add keeps one sample per minute, plus the latest. It samples more often at first, so that the charts appear quickly.
 func (h *history) add(p *progress, handlerTimes map[groupID]time.Duration) {
-	now := sample{at: p.At, groups: make(map[groupID]rheo.Sample)}
+	now := sample{at: p.At, groups: make(map[groupVersion]rheo.Sample)}
 	for i := range p.Streams {
 		for _, g := range p.Streams[i].Groups {
 			id := groupID{g.Stream, g.Name}
 			s := g.Sample(p.At)
 			s.HandlerTime = cmp.Or(s.HandlerTime, handlerTimes[id])
-			now.groups[id] = s
+			now.groups[versionOf(&g)] = s
 			h.lastMinute.Add(&g, p.At)
 		}
 	}
@@ -76,7 +87,7 @@ func (h *history) add(p *progress, handlerTimes map[groupID]time.Duration) {
 }
 
 // samplesOf returns the samples of a group, at least minSpan apart.
-func (h *history) samplesOf(id groupID) (own []rheo.Sample) {
+func (h *history) samplesOf(id groupVersion) (own []rheo.Sample) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	samples := h.samples
@@ -93,7 +104,7 @@ func (h *history) samplesOf(id groupID) (own []rheo.Sample) {
 
 // pointsOf returns a group's last hour, oldest first. stored holds the samples from the group's timeline.
 func (h *history) pointsOf(g *rheo.GroupInfo, stored []rheo.Sample) (points []point) {
-	own := h.samplesOf(groupID{g.Stream, g.Name})
+	own := h.samplesOf(versionOf(g))
 	samples := slices.DeleteFunc(slices.Clone(stored), func(s rheo.Sample) bool {
 		return time.Since(s.At) > time.Hour+sampleInterval || len(own) > 0 && own[0].At.Sub(s.At) < minSpan
 	})

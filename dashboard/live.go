@@ -1,7 +1,6 @@
 package dashboard
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"net/http"
@@ -22,6 +21,8 @@ const (
 	// connections.
 	quietInterval = 15 * time.Second
 	writeTimeout  = 10 * time.Second
+	// staleAfter is the age at which a page stops calling itself live, and says when it was read.
+	staleAfter = 5 * time.Second
 )
 
 // dataLines prefixes each line for server-sent events. Carriage returns are replaced, because they also end a line.
@@ -34,7 +35,6 @@ func (d *Dashboard) serveUpdates(w http.ResponseWriter, r *http.Request, p page)
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	defer context.AfterFunc(d.lifetime.Context(), cancel)()
-	browser := http.NewResponseController(w)
 	w.Header().Set("Content-Type", "text/event-stream")
 	w.Header().Set("X-Accel-Buffering", "no") // stop nginx from buffering the updates
 	interval := updateInterval
@@ -43,24 +43,13 @@ func (d *Dashboard) serveUpdates(w http.ResponseWriter, r *http.Request, p page)
 	}
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	var sent []byte
-	var sentAt time.Time
+	browser := &subscriber{w: w}
 	for {
-		html, err := d.renderUpdate(ctx, r, p)
+		next, err := browser.await(func() (update, error) { return d.renderUpdate(ctx, r, p, browser.latest.html != nil) })
 		if err != nil { // the browser has left, or the dashboard is closed
 			return
 		}
-		// Override the server's write timeout, which is meant for short responses.
-		_ = browser.SetWriteDeadline(time.Now().Add(writeTimeout))
-		if !bytes.Equal(html, sent) {
-			fmt.Fprintf(w, "data: %s\n\n", dataLines.Replace(string(html)))
-			sent = html
-			sentAt = time.Now()
-		} else if time.Since(sentAt) > quietInterval {
-			fmt.Fprint(w, ":\n\n")
-			sentAt = time.Now()
-		}
-		if browser.Flush() != nil {
+		if browser.send(next) != nil {
 			return
 		}
 		select {
@@ -71,16 +60,72 @@ func (d *Dashboard) serveUpdates(w http.ResponseWriter, r *http.Request, p page)
 	}
 }
 
-// renderUpdate renders the changing parts of a page. Requests for the same URL by the same user share the result.
-func (d *Dashboard) renderUpdate(ctx context.Context, r *http.Request, p page) ([]byte, error) {
+// An update holds the changing parts of a page.
+type update struct {
+	html   []byte
+	readAt time.Time // when its oldest part was read
+}
+
+// renderUpdate renders an update. Requests for the same URL by the same user share the result. Until isOpen is true,
+// it is as fresh as a page that is being loaded, because it would otherwise replace that page with an older one.
+func (d *Dashboard) renderUpdate(ctx context.Context, r *http.Request, p page, isOpen bool) (update, error) {
 	v := d.newView(r)
 	key := "update " + p.name + " " + r.URL.RawQuery + "\n" + v.User
 	minFresh := minFreshTime
 	if p.showsProgress() {
 		minFresh = jobsFreshTime
 	}
-	return shareFor(ctx, d, key, minFresh, func(ctx context.Context, _ []byte) ([]byte, error) {
-		html, _ := v.render(context.WithoutCancel(ctx), p, true) // each read has its own timeout
-		return html, nil
+	ctx, _ = trackFreshness(ctx, isOpen)
+	return shareFor(ctx, d, key, minFresh, func(ctx context.Context, _ update) (update, error) {
+		ctx, reads := trackFreshness(context.WithoutCancel(ctx), isOpen) // each read has its own timeout
+		html, _ := v.render(ctx, p, true)
+		return update{html, reads.oldest}, nil
 	})
+}
+
+// A subscriber is the browser of an open page.
+type subscriber struct {
+	w      http.ResponseWriter
+	latest update
+	sent   string
+	sentAt time.Time
+}
+
+// await calls render. If the page becomes stale in the meantime, it tells the browser without waiting for the store.
+func (s *subscriber) await(render func() (update, error)) (update, error) {
+	if s.latest.html == nil {
+		return render()
+	}
+	warned := make(chan struct{})
+	warning := time.AfterFunc(max(updateInterval, staleAfter-time.Since(s.latest.readAt)), func() {
+		defer close(warned)
+		_ = s.send(s.latest) // the next update reports any error
+	})
+	defer func() {
+		if !warning.Stop() {
+			<-warned
+		}
+	}()
+	return render()
+}
+
+// send sends an update if the page has changed, or else a keepalive if one is due.
+func (s *subscriber) send(u update) error {
+	s.latest = u
+	html := string(u.html)
+	if time.Since(u.readAt) >= staleAfter {
+		html += `<time id="as-of">` + formatSeconds(u.readAt) + "</time>"
+	}
+	response := http.NewResponseController(s.w)
+	// Override the server's write timeout, which is meant for short responses.
+	_ = response.SetWriteDeadline(time.Now().Add(writeTimeout))
+	if html != s.sent {
+		fmt.Fprintf(s.w, "data: %s\n\n", dataLines.Replace(html))
+		s.sent = html
+		s.sentAt = time.Now()
+	} else if time.Since(s.sentAt) > quietInterval {
+		fmt.Fprint(s.w, ":\n\n")
+		s.sentAt = time.Now()
+	}
+	return response.Flush()
 }

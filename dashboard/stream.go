@@ -3,18 +3,15 @@ package dashboard
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/rheo-go/rheo"
 )
-
-// The stream page shows the newest events that match a search. Because it updates every second, it remembers how far it
-// has searched each partition and reads only the new events.
 
 type streamPage struct {
 	Title     string
@@ -23,6 +20,7 @@ type streamPage struct {
 	Keeps     string // describes the retention policy
 	Changed   string // describes the last change to the settings
 	Advice    string // what to do about the group that is blocking retention
+	Warning   string
 	Search    search
 	Columns   []string // the chosen fields
 	Rows      []eventRow
@@ -78,26 +76,37 @@ func (v *view) loadStream(ctx context.Context) (any, error) {
 	if !v.searchesShownPayload(&page.Search) {
 		page.KeptCommand = v.Command("query", []string{name}, append(page.Search.flags(), "--kept")...)
 	}
-	found, err := v.findNewest(ctx, s, page, before)
+	found, err := v.findNewest(ctx, &page.Info, &page.Search, page.Columns, before)
 	if err != nil {
 		return nil, err
 	}
-	page.Rows = found.rows
+	page.Rows = found.shown()
 	page.Fields = found.fields()
-	if found.hasMore {
+	if found.hasMore() {
 		q := page.query()
 		q.Set("until", formatSequences(found.continueBefore()))
 		page.Older = "stream?" + q.Encode()
 	}
-	if text := v.Query.Get("event"); text != "" {
-		at, err := parsePosition(text)
-		if err != nil {
-			return nil, fmt.Errorf("%w: there is no event %q", rheo.ErrNotFound, text)
-		}
-		page.Event, err = v.showEvent(ctx, name, at, nil)
-		return page, err
+	return page, v.openEvent(ctx, page)
+}
+
+// openEvent adds the event that the URL names. If that event has been erased or trimmed, the list stays.
+func (v *view) openEvent(ctx context.Context, page *streamPage) error {
+	text := v.Query.Get("event")
+	if text == "" {
+		return nil
 	}
-	return page, nil
+	at, err := parsePosition(text)
+	if err != nil {
+		return fmt.Errorf("%w: there is no event %q", rheo.ErrNotFound, text)
+	}
+	page.Event, err = v.showEvent(ctx, page.Title, at, nil)
+	if errors.Is(err, rheo.ErrNotFound) {
+		page.Warning = fmt.Sprintf("Partition %d has no event %s. It may have been erased, or removed by retention.", at.Partition, formatNumber(at.Sequence))
+		v.status = statusOf(err)
+		return nil
+	}
+	return err
 }
 
 // searchCommand returns a command that shows the same events, or "" if no command can.
@@ -120,124 +129,9 @@ func (p *streamPage) query() url.Values {
 	return q
 }
 
+func (*streamPage) MaxRows() int { return maxRows }
+
 func (p *streamPage) ColumnsText() string { return strings.Join(p.Columns, ", ") }
-
-// newest is the cached result of findNewest.
-type newest struct {
-	rows    []eventRow // newest first
-	last    []int64    // per partition, the last sequence that was searched
-	hasMore bool       // there are older matches
-}
-
-// findNewest returns a search's newest matches. If before is set, it gives the last sequence to search in each
-// partition. Repeated calls read only the events that were appended in between.
-func (v *view) findNewest(ctx context.Context, s *streamProgress, page *streamPage, before []int64) (newest, error) {
-	filter, matches, err := v.parseShownSearch(&page.Search)
-	if err != nil {
-		return newest{}, err
-	}
-	options := &rheo.QueryOptions{Descending: true, Limit: maxRows + 1}
-	if v.searchesShownPayload(&page.Search) {
-		options.Limit = 0
-	}
-	key := "newest " + page.query().Encode() + " " + formatSequences(before)
-	return share(ctx, v.Dashboard, key, func(ctx context.Context, known newest) (newest, error) {
-		now := newest{rows: known.rows, last: s.Last, hasMore: known.hasMore}
-		if before != nil {
-			now.last = before
-		}
-		for partition, last := range now.last {
-			after := int64(0)
-			if known.last != nil {
-				after = known.last[partition]
-			}
-			if after >= last {
-				continue
-			}
-			f := filter
-			f.Where = append(slices.Clone(f.Where), rheo.Condition{Field: "partition", Op: "=", Value: partition},
-				rheo.Condition{Field: "sequence", Op: ">", Value: after}, rheo.Condition{Field: "sequence", Op: "<=", Value: last})
-			var found []eventRow
-			for e, err := range v.client.Stream(s.Name).Query(ctx, f, options) {
-				if err != nil {
-					return known, err
-				}
-				if matches(e) {
-					e.Payload = v.showPayload(e)
-					found = append(found, newEventRow(e, page.Columns))
-				}
-				if len(found) > maxRows {
-					break
-				}
-			}
-			now.rows = mergeNewest(now.rows, found)
-		}
-		if len(now.rows) > maxRows {
-			now.rows = now.rows[:maxRows:maxRows]
-			now.hasMore = true
-		}
-		return now, nil
-	})
-}
-
-// mergeNewest merges two lists that are sorted newest first. Events from the same partition stay in sequence order,
-// even if their timestamps are out of order.
-func mergeNewest(a, b []eventRow) []eventRow {
-	merged := make([]eventRow, 0, len(a)+len(b))
-	for len(a) > 0 && len(b) > 0 {
-		if isNewer(&a[0].Event, &b[0].Event) {
-			merged = append(merged, a[0])
-			a = a[1:]
-		} else {
-			merged = append(merged, b[0])
-			b = b[1:]
-		}
-	}
-	return append(append(merged, a...), b...)
-}
-
-func isNewer(a, b *rheo.Event) bool {
-	if a.Partition == b.Partition {
-		return a.Sequence > b.Sequence
-	}
-	return a.Timestamp.After(b.Timestamp)
-}
-
-// continueBefore returns the sequence at which the next older page starts in each partition.
-func (n *newest) continueBefore() []int64 {
-	before := slices.Clone(n.last)
-	for i := range n.rows {
-		e := &n.rows[i]
-		before[e.Partition] = min(before[e.Partition], e.Sequence-1)
-	}
-	return before
-}
-
-func formatSequences(sequences []int64) string {
-	words := make([]string, len(sequences))
-	for i, n := range sequences {
-		words[i] = strconv.FormatInt(n, 10)
-	}
-	return strings.Join(words, ".")
-}
-
-func parseSequences(text string, partitions int) ([]int64, error) {
-	if text == "" {
-		return nil, nil
-	}
-	words := strings.Split(text, ".")
-	sequences := make([]int64, len(words))
-	var err error
-	for i, word := range words {
-		if err == nil {
-			sequences[i], err = strconv.ParseInt(word, 10, 64)
-		}
-	}
-	if err != nil || len(words) != partitions {
-		return nil, fmt.Errorf("%w: the link does not belong to this stream", rheo.ErrInvalid)
-	}
-	return sequences, nil
-}
 
 // OverdueWidth returns the percentage of the stream that is past its retention limit but still needed by a group.
 func (p *streamPage) OverdueWidth() float64 {

@@ -7,10 +7,10 @@ document.documentElement.classList.add("js");
 // merge makes an element like the new one, but keeps the parts that are equal. So focus, selection and open details stay.
 function merge(old, now) {
   if (old.isEqualNode(now)) return;
-  if (old.matches?.("[data-calm]:hover, [data-calm]:focus-within")) return mergeInPlace(old, now);
+  if (isCalm(old, now) && old.matches(":hover, :focus-within")) return mergeInPlace(old, now);
   if (old.nodeName !== now.nodeName) return old.replaceWith(now);
   if (old.nodeType !== Node.ELEMENT_NODE) { old.data = now.data; return; }
-  const isKept = name => name === "open" || name === "style"; // the reader or this script has set it
+  const isKept = name => name === "open" || name === "style" && "steady" in old.dataset; // the reader or this script has set it
   for (const { name } of [...old.attributes]) if (!now.hasAttribute(name) && !isKept(name)) old.removeAttribute(name);
   for (const { name, value } of now.attributes) if (old.getAttribute(name) !== value && !isKept(name)) old.setAttribute(name, value);
   const children = [...now.childNodes], fresh = [];
@@ -29,16 +29,28 @@ function merge(old, now) {
   if (fresh.length < 10) fresh.forEach(child => child.classList.add("fresh")); // more would only flicker
 }
 
-// While the reader is using a calm part, nothing in it may move. Rows that keep their size can still change.
+// A calm part waits while the reader is using it. A panel waits only if it would turn to another subject.
+const isCalm = (old, now) => old.dataset && ("calm" in old.dataset || "subject" in old.dataset && old.dataset.subject !== now.dataset?.subject);
+
+// While a calm part waits, nothing in it may move. Rows that keep their size can still change.
 function mergeInPlace(old, now) {
   for (const row of old.querySelectorAll("[data-in-place]")) {
     const same = now.ownerDocument.getElementById(row.id);
-    if (same) merge(row, same);
+    if (same) merge(row, same.cloneNode(true));
   }
+  if ("newest" in old.dataset) hideRemoved([...old.children], [...now.childNodes].map(row => row.id), old.dataset.newest);
+  isWaiting ||= old.textContent !== now.textContent;
+}
+
+// An erased event must not stay on the screen. A missing row is gone unless newer ones have pushed it off the list.
+function hideRemoved(rows, ids, most) {
+  const firstOld = ids.findIndex(id => rows.some(row => row.id === id));
+  const added = firstOld < 0 ? ids.length : firstOld;
+  for (const row of rows.slice(0, most - added)) row.style.visibility = ids.includes(row.id) ? "" : "hidden";
 }
 
 // The server sends the page again when it has changed.
-let updates, latest, trouble;
+let updates, latest, trouble, isWaiting, pausedAt;
 const state = document.querySelector(".live");
 
 function showLatest() {
@@ -49,13 +61,18 @@ function showLatest() {
   if (done) page.getElementById("main").prepend(done.cloneNode(true));
   // A steady part doesn't shrink, so that a message that comes and goes doesn't keep moving what is below it.
   for (const part of document.querySelectorAll("[data-steady]")) part.style.minHeight = part.offsetHeight + "px";
+  isWaiting = false;
   for (const id of ["nav", "main"]) merge(document.getElementById(id), page.getElementById(id));
+  pausedAt = isWaiting ? pausedAt ?? new Date().toLocaleTimeString() : undefined;
+  if (updates.readyState !== EventSource.OPEN) return;
+  const asOf = page.getElementById("as-of"); // the store is too slow to be read every second
+  showState(asOf ? "As of " + asOf.textContent : pausedAt ? "Paused at " + pausedAt : "Live", !!asOf);
 }
 
 // A part that has waited for the reader catches up when the mouse or the focus leaves it.
 for (const type of ["mouseout", "focusout"]) {
   addEventListener(type, event => {
-    if (event.target.closest?.("[data-calm]")?.contains(event.relatedTarget) === false) setTimeout(showLatest);
+    if (event.target.closest?.("[data-calm], [data-subject]")?.contains(event.relatedTarget) === false) setTimeout(showLatest);
   });
 }
 
@@ -65,11 +82,9 @@ const isFinal = () => document.querySelector("[data-final]");
 function connect() {
   if (isFinal()) return;
   updates = new EventSource(location.href);
-  updates.onopen = () => showState("Live", false);
   updates.onmessage = event => {
     latest = event.data;
     showLatest();
-    showState("Live", false);
     if (isFinal()) { disconnect(); showState(new Date().toLocaleTimeString(), false); }
   };
   updates.onerror = () => {
