@@ -19,6 +19,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/reasons"
+	"github.com/rheo-go/rheo/internal/wording"
 )
 
 // Each page consists of a template and a function that loads its data. To add a page, add NAME.html and an entry in
@@ -170,7 +171,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 	shared := template.New("").Funcs(template.FuncMap{
 		"number": formatNumber[int64], "total": formatNumber[int], "count": countOf[int64], "rate": formatRate, "duration": formatDuration,
 		"wait": formatWait, "time": formatTime, "seconds": formatSeconds, "short": formatShort, "exact": formatExactTime,
-		"headline": reasons.Headline, "seen": formatSeen, "work": formatWork, "due": formatDue,
+		"headline": reasons.Headline, "seen": formatSeen, "work": formatWork, "due": formatDue, "key": wording.Key,
 		"line": formatLine, "show": showControls, "shorten": shorten, "axis": func() []axisMark { return axisOfAges },
 	})
 	shared = template.Must(shared.ParseFS(templateFiles, "frame.html", "parts.html", "search.html", "pictures.html", "event.html"))
