@@ -40,7 +40,7 @@ func (v *view) actionCommand(name string, s selection, chosen []failure) string 
 	var words []string
 	flags, hasFlags := s.flags()
 	switch {
-	case actions[name].concerns == nil:
+	case name == retryNow:
 	case len(chosen) > few && hasFlags && !v.searchesShownPayload(&s.Search):
 		words = flags
 	case len(chosen) > most, len(chosen) == 0, slices.ContainsFunc(chosen, func(f failure) bool { return !f.isRead() }):

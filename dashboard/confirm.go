@@ -3,6 +3,8 @@ package dashboard
 import (
 	"context"
 	"fmt"
+	"net/url"
+	"slices"
 
 	"github.com/rheo-go/rheo"
 )
@@ -11,12 +13,13 @@ import (
 type confirmPage struct {
 	Title, Text string
 	Button, URL string
+	Fields      url.Values // the form's hidden fields
 	Command     string
 	IsFinal     bool
 	IsPause     bool // the page also asks for a reason and a duration
 	AsksForKey  bool
+	Typed       *typedKey // set if the form comes back with a mistake
 	Back        string
-	Dismiss     string        // the back link's label, where "Cancel" would be ambiguous
 	TryOne      string        // the URL that redrives only the first event
 	Ordering    rheo.Ordering // set only for a redrive in an ordered group
 }
@@ -27,34 +30,45 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 	if err != nil || !ok || a.Name == replay {
 		return nil, fmt.Errorf("%w: there is no such action", rheo.ErrInvalid)
 	}
-	if a.Name == pause || a.Name == resume {
-		return v.confirmPause(ctx, a, s.groupID)
-	}
-	if _, ok := keyActions[a.Name]; ok {
-		return v.confirmKeyAction(a, s.groupID)
-	}
-	if a.Name == cancel {
-		return v.confirmCancel(ctx, a, &s), nil
-	}
-	var chosen []failure
-	if a.concerns == nil {
-		chosen, err = v.retries(ctx, &s)
-	} else {
-		chosen, err = v.choose(ctx, a, &s)
-	}
+	g, err := v.group(s.groupID).Info(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if len(chosen) == 0 {
-		return nil, fmt.Errorf("%w: these events have already been dealt with", rheo.ErrNotFound)
+	switch a.Name {
+	case pause, resume:
+		return v.confirmPause(a, &g), nil
+	case pauseKey, resumeKey:
+		return v.confirmKeyPause(ctx, a, &g)
+	}
+	found, err := v.choose(ctx, a, &g, &s)
+	if err != nil {
+		return nil, err
+	}
+	chosen := found.failures
+	if len(chosen) == 0 && a.Name == giveUpKey {
+		text := "Giving up applies only to events that the group has reached and that are not in flight." + v.describeLeft(ctx, s.groupID, s.Search.Key)
+		return &confirmPage{Title: "No event of this key is waiting", Text: text, Back: s.returnURL(a)}, nil
+	}
+	if len(chosen) == 0 && a.Name != retryKey { // which also ends a throttle
+		return nil, fmt.Errorf("%w: these events have already been dealt with, or are in flight; reload the page to see what is left", rheo.ErrNotFound)
+	}
+	if a.Name == redrive || a.Name == discard { // a dead letter that comes back after a redrive is another one
+		s.Until = slices.MaxFunc(chosen, func(a, b failure) int { return a.At.Compare(b.At) }).At
 	}
 	what := a.Verb + " " + countOf(len(chosen), a.Thing) + a.When
 	page := &confirmPage{
-		Title: what + "?", Text: fmt.Sprintf(a.Explain, s.Group), Button: what, URL: a.Name + "?" + s.query().Encode(), IsFinal: a.IsFinal,
-		Command: v.actionCommand(a.Name, s, chosen), Back: s.returnURL(a),
+		Title: what + "?", Text: fmt.Sprintf(a.Explain, s.Group) + a.describePause(&g), Button: what, IsFinal: a.IsFinal,
+		URL: a.Name + "?" + s.query().Encode(), Fields: newFields(&g, positionsOf(chosen)), Back: s.returnURL(a),
 	}
-	if a.Name == redrive {
-		page.Ordering = v.findOrdering(ctx, s.groupID)
+	if found.isCut {
+		page.Text += " There may be more than these, so count again afterwards."
+	}
+	if _, ok := keyActions[a.Name]; ok {
+		return page, v.explainKeyAction(ctx, page, a, &g, chosen)
+	}
+	page.Command = v.actionCommand(a.Name, s, chosen)
+	if a.Name == redrive && isOrdered(&g.Config) {
+		page.Ordering = g.Config.Ordering
 	}
 	if a.Name == discard {
 		replayable, err := v.describeReplayable(ctx, s.Stream, chosen)

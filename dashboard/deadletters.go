@@ -169,9 +169,7 @@ func (v *view) offerRepairs(s selection, letters []failure) []offer {
 		}
 		trial = findEarliest(letters)
 	}
-	return append([]offer{{
-		Label: "Try one first", URL: redrive + "?" + s.only(trial).query().Encode(), IsPost: true, IsMain: true, CanClick: true,
-	}}, offers...)
+	return append([]offer{offerTrial(g, s, trial)}, offers...)
 }
 
 // deadLetterURL returns the URL of the current page with f selected.

@@ -76,7 +76,7 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	page.Keys = mergeKeys(v.listLimits(g, state.Limits), v.listFailing(g, pending, report.MayGiveUp), findBusyKeys(pending))
 	page.HandlerTime = cmp.Or(g.Sample(state.Now).HandlerTime, v.readHandlerTimes()[id])
 	if len(retries) > 0 {
-		page.Actions = append(page.Actions, v.offer(retryNow, selection{groupID: id}, retries...))
+		page.Actions = append(page.Actions, v.offerRetryNow(g, pending, state.Limits)...)
 		reasons, more := limitReasons(groupReasons(retries))
 		page.Retries = v.showRetries(reasons, report.MayGiveUp)
 		page.MoreReasons = more

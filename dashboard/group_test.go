@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -53,10 +52,7 @@ func TestPause(t *testing.T) {
 	withDashboard(t, func(b *testbed) {
 		b.createBilling(1, nil, "a", "b")
 		post := func(action, form string, want int) {
-			r := httptest.NewRequest(http.MethodPost, "http://localhost/"+action+"?stream=orders&group=billing", strings.NewReader(form))
-			r.Header = http.Header{"User": {"nadia"}, "Content-Type": {"application/x-www-form-urlencoded"}}
-			w := httptest.NewRecorder()
-			b.dashboard.ServeHTTP(w, r)
+			w := b.press(action+"?stream=orders&group=billing", form)
 			if w.Code != want {
 				b.Fatalf("%s %s: status %d: %s", action, form, w.Code, w.Body)
 			}
@@ -159,8 +155,8 @@ func TestReplayCount(t *testing.T) {
 		must(group.Stream().Append(b.Context(), rheo.Event{Key: "alice"}))
 		b.pass(time.Minute)
 		b.see("replay?stream=orders&group=billing", "Replay 2 events")
-		b.see("replay?stream=orders&group=billing&since=7d", "Replay 2 events", "--since 7d")
-		next := b.send(http.MethodPost, "replay?stream=orders&group=billing&since=1h", "User", "nadia").Header().Get("Location")
+		b.see("replay?stream=orders&group=billing&since=7d", "Replay 2 events", "--since 1999-12-25T00:02:00Z")
+		next := b.press("replay?stream=orders&group=billing&since=1h", "").Header().Get("Location")
 		b.see(next, "2 events will be delivered again")
 	})
 }

@@ -2,7 +2,6 @@ package dashboard
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -18,29 +17,11 @@ var giveUpInFlightAction = action{
 	Name: giveUpInFlight, Verb: "Give up on", When: " in flight", Past: "given up", Thing: "event", IsFinal: true,
 	Explain: "The handler's context is cancelled within five seconds, and its transaction cannot commit. When the handler has returned, " +
 		"the event becomes a dead letter of %s. This does not undo the work that the handler has done so far.",
+	Missed:   "Its handler has finished since the count, or somebody has already given up on it.",
 	concerns: (*Dashboard).listUnfinished,
 	run: func(g *rheo.Group, ctx context.Context, chosen []failure) (int, error) {
 		return g.GiveUpInFlight(ctx, asPendingEvents(chosen)...)
 	},
-}
-
-// listUnfinished returns all pending events instead of only those in flight, because the selected event may have failed
-// or finished a step since the user saw it.
-func (d *Dashboard) listUnfinished(ctx context.Context, s *selection) ([]failure, error) {
-	if len(s.Events) == 0 {
-		return nil, fmt.Errorf("%w: events in flight can only be selected one by one", rheo.ErrInvalid)
-	}
-	g, err := d.group(s.groupID).Info(ctx)
-	if err != nil {
-		return nil, err
-	}
-	pending, err := d.pendingEvents(ctx, &g)
-	all := make([]failure, len(pending))
-	for i := range pending {
-		e := &pending[i]
-		all[i] = newFailure(s.groupID, &e.Event, e.Attempts, e.LastError, e.Until)
-	}
-	return all, err
 }
 
 func (v *view) offerGiveUp(id groupID, e *rheo.Event) offer {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -35,15 +36,15 @@ func TestGiveUpInFlight(t *testing.T) {
 			b.Error("a person who can only look has the button")
 		}
 		for _, tt := range []struct {
-			user, query string
-			want        int
+			got  *httptest.ResponseRecorder
+			want int
 		}{
-			{"", event, http.StatusForbidden},
-			{"nadia", "stream=orders&group=billing&all=yes", http.StatusBadRequest},
-			{"nadia", event, http.StatusSeeOther},
+			{b.send(http.MethodPost, "give-up-in-flight?"+event), http.StatusForbidden},
+			{b.forge("give-up-in-flight?stream=orders&group=billing&all=yes"), http.StatusBadRequest},
+			{b.press("give-up-in-flight?"+event, ""), http.StatusSeeOther},
 		} {
-			if w := b.send(http.MethodPost, "give-up-in-flight?"+tt.query, "User", tt.user); w.Code != tt.want {
-				b.Errorf("%q by %q: status %d: %s", tt.query, tt.user, w.Code, w.Body)
+			if tt.got.Code != tt.want {
+				b.Errorf("status %d, want %d: %s", tt.got.Code, tt.want, tt.got.Body)
 			}
 		}
 		b.pass(5 * time.Second)

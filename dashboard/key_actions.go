@@ -4,9 +4,14 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/internal/wording"
+	"github.com/rheo-go/rheo/store"
 )
 
 // This file implements the actions on a single key.
@@ -41,13 +46,16 @@ var (
 		Explain: "This ends the key's pause, and any throttle that a handler has requested. The rate limits of %s still apply.",
 	}
 	retryKeyAction = action{
-		Name: retryKey, Verb: "Retry", When: " now", Past: "will be retried immediately", Thing: "event",
+		Name: retryKey, Verb: "Retry", When: " now", Past: "will be retried immediately", Thing: "event", Delivers: true, Missed: missedRetry,
+		concerns: (*Dashboard).listDelayedOfKey, run: retryEvents,
 		Explain: "%s will retry this key's events immediately, skipping any backoff, circuit breaker or throttle. Their attempt counts are not reset.",
 	}
 	giveUpKeyAction = action{
 		Name: giveUpKey, Verb: "Give up on", Past: "given up", Thing: "event", IsFinal: true,
-		Explain: "All waiting events with this key become dead letters of %s until you redrive them, including those that have never failed. " +
-			"Events that the group has not reached yet are still delivered. " +
+		concerns: (*Dashboard).listWaitingOfKey, run: giveUpEvents,
+		Missed: "Such an event has begun an attempt since the count. If it fails, you can give up on it while it is waiting.",
+		Explain: "They become dead letters of %s until you redrive them. " +
+			"Events that are in flight, or that the group has not reached yet, are still delivered. " +
 			"If the group is ordered, the key's future events continue without them. Other groups are not affected.",
 	}
 )
@@ -71,40 +79,134 @@ func (v *view) offerPauseOfKey(id groupID) offer {
 	return o
 }
 
-// confirmKeyAction returns the confirmation for an action on one key. For a pause without a key, the page asks for one.
-func (v *view) confirmKeyAction(a action, id groupID) (*confirmPage, error) {
+// findKeyLimit returns the zero value if the key has no such limit.
+func findKeyLimit(ctx context.Context, group *rheo.Group, key string, kind rheo.LimitKind) (rheo.Limit, error) {
+	limits, err := group.Limits(ctx, store.MaxBatch)
+	for _, limit := range limits {
+		if limit.Key == key && key != "" && limit.Kind == kind {
+			return limit, nil
+		}
+	}
+	return rheo.Limit{}, err
+}
+
+func (v *view) keyCommand(a action, g *rheo.GroupInfo, key string) string {
+	return v.Command(keyActions[a.Name].command, []string{g.Stream, g.Name}, "--key", key)
+}
+
+// confirmKeyPause returns the confirmation for pausing or resuming a key. For a pause without a key, the page asks for one.
+func (v *view) confirmKeyPause(ctx context.Context, a action, g *rheo.GroupInfo) (*confirmPage, error) {
+	id := groupID{g.Stream, g.Name}
 	key := v.Query.Get("key")
 	if key == "" && a.Name != pauseKey {
 		return nil, fmt.Errorf("%w: no key is selected", rheo.ErrInvalid)
 	}
+	current, err := findKeyLimit(ctx, v.group(id), key, rheo.LimitPause)
 	q := id.query()
 	title := a.Verb + " a key of " + id.Group + "?"
 	if key != "" {
 		q.Set("key", key)
-		title = fmt.Sprintf("%s the key %.60q%s?", a.Verb, key, a.When)
+		title = fmt.Sprintf("%s the key %s?", a.Verb, wording.QuoteKey(key))
 	}
-	return &confirmPage{
-		Title: title, Text: fmt.Sprintf(a.Explain, id.Group), Button: a.Verb + " the key" + a.When, URL: a.Name + "?" + q.Encode(),
-		IsFinal: a.IsFinal, IsPause: a.Name == pauseKey, AsksForKey: key == "", Back: selection{groupID: id}.returnURL(a),
-		Command: v.Command(keyActions[a.Name].command, []string{id.Stream, id.Group}, "--key", cmp.Or(key, "KEY")),
-	}, nil
+	page := &confirmPage{
+		Title: title, Text: fmt.Sprintf(a.Explain, id.Group) + describeCurrentPause(current.Reason), Button: a.Verb + " the key",
+		URL: a.Name + "?" + q.Encode(), Fields: newFields(g, nil), IsPause: a.Name == pauseKey, AsksForKey: key == "",
+		Back: selection{groupID: id}.returnURL(a), Command: v.keyCommand(a, g, cmp.Or(key, "KEY")),
+	}
+	if key != "" {
+		page.Fields.Set(stateField, identifyPause(current.Reason, current.Until))
+	}
+	if a.Name == pauseKey && g.Config.Ordering == rheo.OrderingPartition {
+		page.Text += " The group is ordered by partition, so the key's next event also stops all other keys in its partition."
+	}
+	return page, err
 }
 
-// runKeyAction returns how many events the action changed.
-func (v *view) runKeyAction(ctx context.Context, a action, id groupID, form url.Values) (int64, error) {
-	group := v.group(id)
-	key := cmp.Or(v.Query.Get("key"), form.Get("key"))
-	switch a.Name {
-	case resumeKey:
-		return 0, group.ResumeKey(ctx, key)
-	case retryKey:
-		return group.RetryKeyNow(ctx, key)
-	case giveUpKey:
-		return group.GiveUpKey(ctx, key)
+// typedKey is the form for pausing a key, as the user has sent it.
+type typedKey struct {
+	Key, Why, For string
+	ExactURL      string // the confirmation for the key with its spaces
+}
+
+// askAboutSpaces sends the form back if a typed key begins or ends with a space, which usually comes from pasting it.
+func (v *view) askAboutSpaces(w http.ResponseWriter, r *http.Request) (hasAsked bool) {
+	key := r.PostForm.Get("key")
+	if key == strings.TrimSpace(key) {
+		return false
 	}
-	reason, until, err := v.parsePause(form)
+	load := func(v *view, ctx context.Context) (any, error) {
+		g, err := v.findGroup(ctx, v.groupID())
+		if err != nil {
+			return nil, err
+		}
+		page, err := v.confirmKeyPause(ctx, pauseKeyAction, g)
+		page.Typed = &typedKey{
+			Key: strings.TrimSpace(key), Why: r.PostForm.Get("why"), For: r.PostForm.Get("for"), ExactURL: v.offerForKey(v.groupID(), key, pauseKey)[0].URL,
+		}
+		return page, err
+	}
+	v.status = http.StatusBadRequest
+	v.writePage(w, r, page{name: "confirm", load: load})
+	return true
+}
+
+// explainKeyAction completes the confirmation for retrying or giving up on the chosen events of a key.
+func (v *view) explainKeyAction(ctx context.Context, page *confirmPage, a action, g *rheo.GroupInfo, chosen []failure) error {
+	key := v.Query.Get("key")
+	page.Title = fmt.Sprintf("%s %s of the key %s%s?", a.Verb, countOf(len(chosen), a.Thing), wording.QuoteKey(key), a.When)
+	page.Command = v.keyCommand(a, g, key)
+	if a.Name == giveUpKey {
+		healthy := 0
+		for i := range chosen {
+			if chosen[i].Attempts == 0 {
+				healthy++
+			}
+		}
+		if healthy > 0 {
+			page.Text = "This includes " + countVerb(int64(healthy), "event", "that has", "that have") + " never failed. " + page.Text
+		}
+		return nil
+	}
+	if len(chosen) == 0 {
+		page.Title = "Retry the key " + wording.QuoteKey(key) + " now?"
+		page.Button = "Retry the key now"
+		page.Text = "None of its events is waiting for a retry, so this only ends any throttle of the key."
+	}
+	current, err := findKeyLimit(ctx, v.group(v.groupID()), key, rheo.LimitPause)
+	if current.Kind == rheo.LimitPause {
+		page.Text += keyIsPaused
+	}
+	return err
+}
+
+const keyIsPaused = " The key is paused, so its events wait until you resume it."
+
+// runKeyAction retries or gives up on the counted events of a key.
+func (v *view) runKeyAction(ctx context.Context, a action, g *rheo.GroupInfo, s *selection, form url.Values) (outcome, error) {
+	result, err := v.runOnCounted(ctx, a, g, s, form)
 	if err != nil {
-		return 0, err
+		return result, err
 	}
-	return 0, group.PauseKey(ctx, key, reason, until)
+	if a.Name == giveUpKey {
+		result.more = v.describeLeft(ctx, s.groupID, s.Search.Key)
+		return result, nil
+	}
+	group := v.group(s.groupID)
+	wasThrottled, err := rheohook.Funcs.EndKeyThrottle(group, ctx, s.Search.Key)
+	if err != nil {
+		return result, err
+	}
+	switch {
+	case wasThrottled && result.counted == 0:
+		result.message = "The key's throttle has ended."
+	case wasThrottled: // the store counts only the events that had a delay of their own
+		result.done = result.chosen
+		result.more = " The key's throttle has ended."
+	case result.counted == 0:
+		result.message = "Nothing was changed, because the key was not throttled."
+	}
+	if current, _ := findKeyLimit(ctx, group, s.Search.Key, rheo.LimitPause); current.Kind == rheo.LimitPause {
+		result.more += keyIsPaused
+	}
+	return result, nil
 }

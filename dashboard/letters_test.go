@@ -52,10 +52,9 @@ func findLink(page, text string) string {
 // confirm answers a question with yes, and returns the page that follows.
 func (b *testbed) confirm(path, question string) string {
 	b.Helper()
-	action := findAll(`method="post" action="([^"]*)"`, b.see(path, question))[0]
-	w := b.send(http.MethodPost, action, "User", "nadia")
+	w := b.submit(b.see(path, question), "")
 	if w.Code != http.StatusSeeOther {
-		b.Fatalf("%s: status %d: %s", action, w.Code, w.Body)
+		b.Fatalf("%s: status %d: %s", path, w.Code, w.Body)
 	}
 	return b.see(w.Header().Get("Location"))
 }
@@ -151,13 +150,13 @@ func TestEmptySelectionNeverWidens(t *testing.T) {
 				"", "&event=", "&key=", "&key=&type=&error=&since=+&field=&op=%3D&value=", "&field=&op=%3D&value=customer-3", "&all=", "&list=all%3Dyes",
 				"&until=2100-01-01T00:00:00Z",
 			} {
-				if w := b.send(http.MethodPost, action+"?stream=orders&group=billing"+nothing, "User", "nadia"); w.Code != http.StatusBadRequest {
+				if w := b.forge(action + "?stream=orders&group=billing" + nothing); w.Code != http.StatusBadRequest {
 					t.Errorf("%s%s: status %d", action, nothing, w.Code)
 				}
 			}
 		}
-		b.send(http.MethodPost, "give-up?stream=orders&group=billing&key=nobody", "User", "nadia")
-		b.send(http.MethodPost, "discard?stream=orders&group=billing&reason=", "User", "nadia")
+		b.forge("give-up?stream=orders&group=billing&key=nobody")
+		b.forge("discard?stream=orders&group=billing&reason=")
 		if now := must(b.client.Stream("orders").Group("billing").Info(b.Context())); now.DeadLetters != 5 || now.Unfinished != before.Unfinished {
 			t.Errorf("%d dead letters, %d unfinished", now.DeadLetters, now.Unfinished)
 		}

@@ -92,7 +92,7 @@ func TestPeriodOfFailureIsNeverIgnored(t *testing.T) {
 			"discard?all=yes&failed-since=soon", "discard?all=yes&field=failed_at&op=%3C&value=", "discard?all=yes&field=failed_at&op=%3D&value=1h",
 			"replay?since=7d&failed-since=1h", "give-up?failed-since=1h",
 		} {
-			if w := b.send(http.MethodPost, action+"&stream=orders&group=billing", "User", "nadia"); w.Code != http.StatusBadRequest {
+			if w := b.forge(action + "&stream=orders&group=billing"); w.Code != http.StatusBadRequest {
 				t.Errorf("%s: status %d", action, w.Code)
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -17,10 +16,7 @@ import (
 // postKeyAction returns the page that follows the action.
 func (b *testbed) postKeyAction(action, form string, want int) string {
 	b.Helper()
-	r := httptest.NewRequest(http.MethodPost, "http://localhost/"+action+"&stream=orders&group=billing", strings.NewReader(form))
-	r.Header = http.Header{"User": {"nadia"}, "Content-Type": {"application/x-www-form-urlencoded"}}
-	w := httptest.NewRecorder()
-	b.dashboard.ServeHTTP(w, r)
+	w := b.press(action+"&stream=orders&group=billing", form)
 	if w.Code != want {
 		b.Fatalf("%s %s: status %d: %s", action, form, w.Code, w.Body)
 	}
@@ -104,8 +100,8 @@ func TestErasedKeyHasNoButtons(t *testing.T) {
 func TestGiveUpKeySaysWhatItLeaves(t *testing.T) {
 	withDashboard(t, func(b *testbed) {
 		group := b.createBilling(1, nil, "acme", "ann", "acme")
-		b.see(b.postKeyAction("give-up-key?key=acme", "", http.StatusSeeOther),
-			"0 events given up. This leaves 2 matching events that the group has not reached yet. To purge them, pause the key")
+		b.see("confirm?action=give-up-key&key=acme&stream=orders&group=billing",
+			"No event of this key is waiting", "This leaves 2 matching events that the group has not reached yet. To purge them, pause the key")
 
 		b.postKeyAction("pause-key?", "key=acme", http.StatusSeeOther)
 		defer b.startConsumer(group, func(context.Context, *rheo.Delivery) error { return nil })()

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -183,4 +184,57 @@ func (b *testbed) countDeadLetters() int64 {
 
 func rejectAll(_ context.Context, d *rheo.Delivery) error {
 	return rheo.Reject(fmt.Errorf("cannot handle %s: %s", d.Type, d.Payload))
+}
+
+// post sends a form as nadia.
+func (b *testbed) post(path, form string) *httptest.ResponseRecorder {
+	r := httptest.NewRequestWithContext(b.Context(), http.MethodPost, "http://localhost/rheo/"+path, strings.NewReader(form))
+	r.Header = http.Header{"User": {"nadia"}, "Content-Type": {"application/x-www-form-urlencoded"}, "Sec-Fetch-Site": {"same-origin"}}
+	w := httptest.NewRecorder()
+	b.dashboard.ServeHTTP(w, r)
+	return w
+}
+
+// submit sends a page's first POST form with its hidden fields and the typed ones.
+func (b *testbed) submit(page, typed string) *httptest.ResponseRecorder {
+	b.Helper()
+	_, form, hasForm := strings.Cut(page, `method="post"`)
+	if !hasForm {
+		b.Fatalf("the page has no form:\n%s", page)
+	}
+	form, _, _ = strings.Cut(form, "</form>")
+	fields := must(url.ParseQuery(typed))
+	values := findAll(`type="hidden" name="[^"]*" value="([^"]*)"`, form)
+	for i, name := range findAll(`type="hidden" name="([^"]*)"`, form) {
+		fields.Add(name, values[i])
+	}
+	return b.post(findAll(`action="([^"]*)"`, form)[0], fields.Encode())
+}
+
+// ask returns the confirmation for an action's address, such as "discard?stream=orders&group=billing&all=yes".
+func (b *testbed) ask(path string) string {
+	b.Helper()
+	action, query, _ := strings.Cut(path, "?")
+	if action == replay {
+		return b.see(path)
+	}
+	return b.see("confirm?action=" + action + "&" + query)
+}
+
+func (b *testbed) press(path, typed string) *httptest.ResponseRecorder {
+	b.Helper()
+	return b.submit(b.ask(path), typed)
+}
+
+// forge posts to an address that no confirmation has, with a valid form that has counted the first events of billing.
+func (b *testbed) forge(path string) *httptest.ResponseRecorder {
+	g := must(b.client.Stream("orders").Group("billing").Info(b.Context()))
+	var counted []position
+	for i := range 100 {
+		counted = append(counted, position{i % 2, int64(i / 2)})
+	}
+	fields := newFields(&g, counted)
+	fields.Set(stateField, identifyReplaySettings(&g))
+	fields.Set(numberField, "100")
+	return b.post(path, fields.Encode())
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"net/http"
+	"net/url"
 	"slices"
 
 	"github.com/rheo-go/rheo"
@@ -21,6 +22,7 @@ type overtakenPage struct {
 	Title, Text      string
 	Purpose, Command string // the replay in order
 	Button, URL      string // the redrive out of order
+	Fields           url.Values
 	Back             string
 }
 
@@ -28,30 +30,29 @@ func isOrdered(c *rheo.GroupConfig) bool {
 	return c.Ordering == rheo.OrderingKey || c.Ordering == rheo.OrderingPartition
 }
 
-// findOrdering returns "key" or "partition", or "" if the group is unordered or unknown.
-func (v *view) findOrdering(ctx context.Context, id groupID) rheo.Ordering {
-	g, err := v.findGroup(ctx, id)
-	if err != nil || !isOrdered(&g.Config) {
-		return ""
-	}
-	return g.Config.Ordering
-}
-
 // findEarliest returns the dead letter to try first in an ordered group, where a later one would overtake the others.
 func findEarliest(letters []failure) position {
 	return slices.MinFunc(letters, func(a, b failure) int { return cmp.Compare(a.Sequence, b.Sequence) }).position
 }
 
-// serveOvertaken responds to a redrive that has sent n of the selected dead letters, and left those in plan.
-func (v *view) serveOvertaken(w http.ResponseWriter, r *http.Request, s selection, n int, plan *redriveplan.Plan) {
+// serveOvertaken responds to a redrive that has left the dead letters in plan.
+func (v *view) serveOvertaken(w http.ResponseWriter, r *http.Request, s *selection, result *outcome, plan *redriveplan.Plan) {
+	a := actions[redrive]
+	left := make([]position, len(plan.Left))
+	for i, letter := range plan.Left {
+		left[i] = position{letter.Partition, letter.Sequence}
+	}
 	data := &overtakenPage{
 		Title: countOf(len(plan.Left), "dead letter") + " left", Text: plan.Problem + ".",
 		Purpose: plan.Purpose, Command: v.Command(plan.Command, plan.Arguments, plan.Flags...),
 		Button: "Redrive " + countOf(len(plan.Left), "event") + " out of order", URL: redrive + "?" + s.query().Encode(),
-		Back: s.returnURL(actions[redrive]),
+		Fields: newFields(result.group, left), Back: s.returnURL(a),
 	}
-	if n > 0 {
-		data.Text = countOf(n, "event") + " " + actions[redrive].Past + ". " + data.Text
+	if result.done > 0 {
+		data.Text = countOf(result.done, a.Thing) + " " + a.Past + ". " + data.Text
+	}
+	if missed := result.counted - result.done - len(left); missed > 0 {
+		data.Text += " Besides these, " + a.describeMissed(missed, result.isCut)
 	}
 	load := func(*view, context.Context) (any, error) { return data, nil }
 	v.status = http.StatusConflict

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -30,34 +29,25 @@ func (b *testbed) rejectPrices() (index *rheo.Group) {
 	return prices.Group("index")
 }
 
-func (b *testbed) redriveWith(form string) *httptest.ResponseRecorder {
-	r := httptest.NewRequestWithContext(b.Context(), http.MethodPost, "http://localhost/rheo/redrive?stream=prices&group=index&all=yes", strings.NewReader(form))
-	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	r.Header.Set("User", "nadia")
-	w := httptest.NewRecorder()
-	b.dashboard.ServeHTTP(w, r)
-	return w
-}
-
 func TestRedriveLeavesOvertakenLetters(t *testing.T) {
 	t.Parallel()
 	for name, form := range map[string]string{"the dialog's default": "out-of-order=no", "a button without a dialog": ""} {
 		t.Run(name, func(t *testing.T) {
 			withDashboard(t, func(b *testbed) {
 				index := b.rejectPrices()
-				w := b.redriveWith(form)
+				w := b.press("redrive?stream=prices&group=index&all=yes", form)
 				if left := must(index.Info(b.Context())).DeadLetters; w.Code != http.StatusConflict || left != 1 {
 					t.Errorf("status %d, and %d dead letters are left", w.Code, left)
 				}
 				for _, want := range []string{
 					"4 events will be delivered again", "1 dead letter was not redriven", "rheo replay prices index --key a --where",
-					`action="redrive?all=yes&amp;group=index&amp;stream=prices"`, `name="out-of-order" value="yes">Redrive 1 event out of order`,
+					`action="redrive?all=yes&amp;group=index&amp;stream=prices&amp;until=`, `name="out-of-order" value="yes">Redrive 1 event out of order`,
 				} {
 					if !strings.Contains(w.Body.String(), want) {
 						t.Errorf("the response has no %q:\n%s", want, w.Body)
 					}
 				}
-				w = b.redriveWith("out-of-order=yes")
+				w = b.submit(w.Body.String(), "out-of-order=yes")
 				if left := must(index.Info(b.Context())).DeadLetters; w.Code != http.StatusSeeOther || left != 0 {
 					t.Errorf("out of order: status %d, and %d dead letters are left", w.Code, left)
 				}

@@ -28,32 +28,71 @@ func (v *view) offerPauseAction(a action, id groupID) offer {
 	}
 }
 
-func (v *view) confirmPause(ctx context.Context, a action, id groupID) (*confirmPage, error) {
-	g, err := v.findGroup(ctx, id)
-	if err != nil {
-		return nil, err
-	}
+func (v *view) confirmPause(a action, g *rheo.GroupInfo) *confirmPage {
+	id := groupID{g.Stream, g.Name}
+	fields := newFields(g, nil)
+	fields.Set(stateField, identifyPause(g.Paused, g.PausedUntil))
 	return &confirmPage{
-		Title: a.Verb + " " + id.Group + "?", Text: countVerb(g.Unfinished, "event", "is", "are") + " unfinished. " + fmt.Sprintf(a.Explain, id.Group),
-		Button: a.Verb, URL: a.Name + "?" + id.query().Encode(), IsPause: a.Name == pause,
+		Title: a.Verb + " " + id.Group + "?", Button: a.Verb, URL: a.Name + "?" + id.query().Encode(), Fields: fields, IsPause: a.Name == pause,
+		Text:    countVerb(g.Unfinished, "event", "is", "are") + " unfinished. " + fmt.Sprintf(a.Explain, id.Group) + describeCurrentPause(g.Paused),
 		Command: v.Command("group "+a.Name, []string{id.Stream, id.Group}), Back: selection{groupID: id}.returnURL(a),
-	}, nil
+	}
 }
 
-// runPause pauses or resumes a group, and returns how many events are unfinished.
-func (v *view) runPause(ctx context.Context, a action, id groupID, form url.Values) (int, error) {
-	g, err := v.findGroup(ctx, id)
-	if err != nil {
-		return 0, err
+// describeCurrentPause returns a sentence that starts with a space, or "" if there is no pause.
+func describeCurrentPause(reason string) string {
+	if reason == "" {
+		return ""
 	}
-	if a.Name == resume {
-		return int(g.Unfinished), v.group(id).Resume(ctx)
+	return fmt.Sprintf(" The current pause, %.200q, ends with this.", reason)
+}
+
+// identifyPause lets a form notice that somebody else has paused or resumed in the meantime.
+func identifyPause(reason string, until time.Time) string {
+	return fingerprint(fmt.Sprint(reason, " ", until.UnixMicro()))
+}
+
+// runPause pauses or resumes a group or a key.
+func (v *view) runPause(ctx context.Context, a action, g *rheo.GroupInfo, form url.Values) (result outcome, err error) {
+	group := v.group(groupID{g.Stream, g.Name})
+	key := form.Get("key")
+	current := rheo.Limit{Reason: g.Paused, Until: g.PausedUntil}
+	result.message = "You have " + a.Past + " the group."
+	if a.Name == pauseKey || a.Name == resumeKey {
+		current, err = findKeyLimit(ctx, group, key, rheo.LimitPause)
+		result.message = "You have " + a.Past + " the key."
+	}
+	if err != nil {
+		return result, err
+	}
+	if form.Has(stateField) && form.Get(stateField) != identifyPause(current.Reason, current.Until) {
+		return result, describeOtherPause(current.Reason)
 	}
 	reason, until, err := v.parsePause(form)
 	if err != nil {
-		return 0, err
+		return result, err
 	}
-	return int(g.Unfinished), v.group(id).Pause(ctx, reason, until)
+	switch a.Name {
+	case resume:
+		err = group.Resume(ctx)
+	case pause:
+		err = group.Pause(ctx, reason, until)
+	case resumeKey:
+		return result, group.ResumeKey(ctx, key)
+	case pauseKey:
+		return result, group.PauseKey(ctx, key, reason, until)
+	}
+	if err == nil {
+		result.done = int(g.Unfinished) // for the log
+	}
+	return result, err
+}
+
+func describeOtherPause(reason string) error {
+	if reason == "" {
+		return fmt.Errorf("%w: the pause that the confirmation showed has already ended", rheo.ErrConflict)
+	}
+	return fmt.Errorf("%w: there is a pause that the confirmation didn't show: %.200q", rheo.ErrConflict, reason)
 }
 
 func (v *view) parsePause(form url.Values) (reason string, until time.Time, err error) {
@@ -64,7 +103,7 @@ func (v *view) parsePause(form url.Values) (reason string, until time.Time, err 
 		}
 		until = time.Now().Add(length)
 	}
-	reason = "paused by " + v.User
+	reason = "no reason given (" + v.User + ")"
 	if why := strings.TrimSpace(form.Get("why")); why != "" {
 		reason = why + " (" + v.User + ")"
 	}

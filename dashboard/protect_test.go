@@ -115,7 +115,7 @@ func TestActions(t *testing.T) {
 		b.fill()
 		post := func(path, next string) {
 			t.Helper()
-			w := b.send(http.MethodPost, path, "User", "nadia", "Sec-Fetch-Site", "same-origin")
+			w := b.press(path, "")
 			if got := w.Header().Get("Location"); w.Code != http.StatusSeeOther || !strings.HasPrefix(got, next) {
 				t.Fatalf("%s: status %d, location %q: %s", path, w.Code, got, w.Body)
 			}
@@ -134,11 +134,11 @@ func TestActions(t *testing.T) {
 		expect(4, 0+1+1, 2)
 		post("discard?stream=orders&group=billing&event="+positionOf(&letters[1]).String(), "dead-letters?")
 		expect(3, 2, 2)
+		post("retry-now?stream=orders&group=billing", "group?")
 		post("give-up?stream=orders&group=billing&reason=card+service+is+down", "group?")
 		expect(4, 1, 1)
 		post(redriveAll, "dead-letters?")
 		expect(1, 4, 4)
-		post("retry-now?stream=orders&group=billing", "group?")
 		post("replay?stream=orders&group=billing&key=customer-19", "group?")
 		expect(1, 5, 5)
 		for _, text := range []string{"user=nadia", "action=discard", "action=replay", "stream=orders", "group=billing", "events=3"} {
@@ -156,7 +156,7 @@ func TestTry(t *testing.T) {
 		group := b.client.Stream("orders").Group("billing")
 		letter := must(rheo.Collect(group.DeadLetters(b.Context(), rheo.Filter{IDs: []string{"o-3"}})))[0]
 		redriveOne := func() (next string) {
-			return b.send(http.MethodPost, redriveAll+"&event="+positionOf(&letter.Event).String(), "User", "nadia").Header().Get("Location")
+			return b.press(redriveAll+"&event="+positionOf(&letter.Event).String(), "").Header().Get("Location")
 		}
 		next := redriveOne()
 		b.see(next, "Waiting for a consumer", "Redrive the other 4")
@@ -209,10 +209,7 @@ func TestLaterDeadLetters(t *testing.T) {
 		must(b.client.Stream("orders").Append(b.Context(), rheo.Event{ID: "late"}))
 		b.consume(b.client.Stream("orders").Group("billing"), rejectAll)
 		html = b.see(confirm, "Discard 5 dead letters?")
-		_, after, _ := strings.Cut(html, `action="discard?`)
-		action, _, _ := strings.Cut(after, `"`)
-		action = strings.NewReplacer("&amp;", "&", "&#43;", "+").Replace(action)
-		if w := b.send(http.MethodPost, "discard?"+action, "User", "nadia"); w.Code != http.StatusSeeOther {
+		if w := b.submit(html, ""); w.Code != http.StatusSeeOther {
 			t.Fatalf("status %d: %s", w.Code, w.Body)
 		}
 		if got := b.countDeadLetters(); got != 1 {

@@ -5,53 +5,75 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/url"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/rheohook"
 )
 
 // A replay can redeliver millions of events, so this page lets the user narrow them down with a search, and counts them
 // before the user confirms.
+//
+// The log doesn't change, so the form needs no list of events. It fixes the search's times, and where the group had got to
+// in each partition. Only a replay up to the present in an ordered group has no such end, because the replayed events would
+// otherwise overwrite the effects of newer ones.
+
+// The parameters of the form's URL, besides those in count.go.
+const (
+	endField      = "end"    // one for each partition
+	numberField   = "number" // of the counted events
+	searchedField = "searched"
+	changedField  = "changed" // on the page, after a form that was changed
+)
 
 type replayPage struct {
 	groupID
-	Title   string
-	Warning string
-	Search  search
-	Count   int64
-	IsMore  bool // counting timed out, so Count is a lower bound
-	URL     string
-	Command string
-	Skipped skippedJobs
+	Title     string
+	Warning   string
+	Search    search
+	Count     int64
+	IsMore    bool // counting timed out, so Count is a lower bound
+	Notes     []string
+	IsChanged bool
+	URL       string
+	Command   string
+	Skipped   skippedJobs
 }
 
 // loadReplay returns the confirmation for a replay. Without a search, it suggests the last hour.
 func (v *view) loadReplay(ctx context.Context) (any, error) {
 	id := v.groupID()
-	g, err := v.findGroup(ctx, id)
+	info, err := v.group(id).Info(ctx)
 	if err != nil {
 		return nil, err
 	}
-	page := &replayPage{groupID: id, Title: "Replay events to " + id.Group, Search: parseSearch(v.Query)}
+	g := &info
+	page := &replayPage{groupID: id, Title: "Replay events to " + id.Group, Search: parseSearch(v.Query), IsChanged: v.Query.Has(changedField)}
+	at, positionErr := parsePosition(v.Query.Get("event"))
+	if positionErr == nil {
+		page.Search.Conditions = append(page.Search.Conditions,
+			condition{Field: "partition", Op: "=", Value: strconv.Itoa(at.Partition)},
+			condition{Field: "sequence", Op: "=", Value: strconv.FormatInt(at.Sequence, 10)})
+	}
 	if page.Search.IsEmpty() {
 		page.Search.Since = "1h"
 	}
-	page.Command = v.Command("replay", []string{id.Stream, id.Group}, page.Search.flags()...)
-	// Pin the time range, so that the replay covers the events we counted and not those that arrive while the user
-	// decides. For an ordered group, leave the end open, because the replayed events would otherwise overwrite the
-	// effects of newer ones.
 	fixed := page.Search.withFixedTimes()
-	if !isOrdered(&g.Config) {
+	isOne := slices.ContainsFunc(fixed.Conditions, func(c condition) bool { return c.Field == "sequence" && c.Op == "=" })
+	if !isOrdered(&g.Config) && !isOne { // so that the command has an end too
 		fixed.Before = cmp.Or(fixed.Before, time.Now().UTC().Format(time.RFC3339Nano))
 	}
 	filter, err := v.parseReplay(&fixed)
 	if err != nil {
 		return nil, err
 	}
-	q := fixed.query(id.Stream)
-	q.Set("group", id.Group)
-	page.URL = replay + "?" + q.Encode()
+	page.Command = v.Command("replay", []string{id.Stream, id.Group}, fixed.flags()...)
+	isEndless := isOrdered(&g.Config) && !isOne && (filter.Before.IsZero() || filter.Before.After(time.Now()))
+	page.Notes = explainReplay(g, isEndless)
 	retained, err := v.client.Stream(id.Stream).RetainedSince(ctx)
 	if err != nil {
 		return nil, err
@@ -70,7 +92,54 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	if err == nil && hasJobs {
 		page.Skipped = v.describeSkippedJobs(ctx, id, &fixed, eventIDs, page.IsMore)
 	}
+	q := fixed.query(id.Stream)
+	q.Set("group", id.Group)
+	q.Set(numberField, strconv.FormatInt(page.Count, 10))
+	q.Set(searchedField, identifySearch(&page.Search))
+	q.Set(stateField, identifyReplaySettings(g))
+	q.Set(groupField, identifyGroup(g))
+	q.Set(ticketField, string(newTicket()))
+	for i := 0; i < len(g.Partitions) && !isEndless; i++ {
+		q.Add(endField, strconv.FormatInt(findLastReached(&g.Partitions[i]), 10))
+	}
+	page.URL = replay + "?" + q.Encode()
 	return page, err
+}
+
+func explainReplay(g *rheo.GroupInfo, isEndless bool) (sentences []string) {
+	switch {
+	case isEndless:
+		sentences = append(sentences, "To keep the order, the replay also includes any later matches that the group receives before you confirm.")
+	case isOrdered(&g.Config):
+		sentences = append(sentences, "The group is ordered, but later events are not replayed, so these can overwrite newer data.")
+	}
+	if g.Paused != "" {
+		sentences = append(sentences, actions[replay].describePause(g))
+	}
+	return sentences
+}
+
+func findLastReached(p *rheo.PartitionInfo) int64 { return p.Last - p.NotReached }
+
+func identifySearch(s *search) string { return fingerprint(s.query("").Encode()) }
+
+// identifyReplaySettings covers the settings that decide which events a replay includes.
+func identifyReplaySettings(g *rheo.GroupInfo) string {
+	return fingerprint(string(g.Config.Ordering) + string(rheo.JSON(g.Config.Filter)))
+}
+
+// recountChangedReplay redirects to a new count if the user has edited the search since the last one.
+func (v *view) recountChangedReplay(w http.ResponseWriter, r *http.Request) (isChanged bool) {
+	sent := parseSearch(r.PostForm)
+	if !r.PostForm.Has("since") || identifySearch(&sent) == v.Query.Get(searchedField) {
+		return false
+	}
+	q := sent.query(v.groupID().Stream)
+	q.Set("group", v.groupID().Group)
+	q.Set(changedField, "yes")
+	w.Header().Set("Location", replay+"?"+q.Encode())
+	w.WriteHeader(http.StatusSeeOther)
+	return true
 }
 
 // parseReplay converts a search to a replay filter. The store evaluates that filter, so it can't refer to errors or to
@@ -100,7 +169,7 @@ func (v *view) visitReplayed(ctx context.Context, g *rheo.GroupInfo, filter rheo
 		if err != nil {
 			return false, err
 		}
-		if p := &g.Partitions[e.Partition]; e.Sequence <= p.Last-countWaitingIn(p) { // already reached
+		if e.Partition < len(g.Partitions) && e.Sequence <= findLastReached(&g.Partitions[e.Partition]) {
 			visit(&e)
 		}
 	}
@@ -159,15 +228,27 @@ func asConditions(f *rheo.Filter) []rheo.Condition {
 	return all
 }
 
-func (v *view) runReplay(ctx context.Context, id groupID) (int, error) {
+func (v *view) runReplay(ctx context.Context, g *rheo.GroupInfo, form url.Values) (result outcome, err error) {
+	if form.Get(stateField) != identifyReplaySettings(g) {
+		return result, fmt.Errorf("%w: the group's filter or ordering has changed since the count; count again", rheo.ErrConflict)
+	}
 	search := parseSearch(v.Query)
 	filter, err := v.parseReplay(&search)
 	if err != nil {
-		return 0, err
+		return result, err
 	}
-	n, err := v.group(id).Replay(ctx, filter)
+	result.counted, err = strconv.Atoi(form.Get(numberField))
+	ends := make([]int64, len(form[endField]))
+	for i := 0; i < len(ends) && err == nil; i++ {
+		ends[i], err = strconv.ParseInt(form[endField][i], 10, 64)
+	}
 	if err != nil {
-		return int(n), fmt.Errorf("stopped after %s: %w", countOf(n, "event"), err)
+		return result, errIncomplete
 	}
-	return int(n), nil
+	if len(ends) > 0 {
+		ctx = rheohook.Funcs.WithReplayEnd(ctx, ends)
+	}
+	n, err := v.group(groupID{g.Stream, g.Name}).Replay(ctx, filter)
+	result.done = int(n)
+	return result, err
 }

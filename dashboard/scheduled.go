@@ -138,7 +138,7 @@ func (v *view) confirmCancel(ctx context.Context, a action, s *selection) *confi
 		text += " Its job is cancelled too."
 	}
 	return &confirmPage{
-		Title: "Cancel this scheduled event?", Text: text, Button: "Cancel the event", Dismiss: "Keep it", IsFinal: true,
+		Title: "Cancel this scheduled event?", Text: text, Button: "Cancel the event", IsFinal: true,
 		URL: cancel + "?" + q.Encode(), Command: v.Command(cancel, []string{s.Stream, name}, flags...), Back: s.returnURL(a),
 	}
 }

@@ -18,7 +18,7 @@ import (
 // A selection says which of a group's failures an action applies to. An empty selection is rejected.
 type selection struct {
 	groupID
-	// Events selects individual events, and takes precedence over Reason and Until.
+	// Events selects individual events, and takes precedence over Reason.
 	Events []position
 	// Reason only applies if HasReason is true, because an event can fail with an empty error message.
 	Reason    string
@@ -83,25 +83,29 @@ func (s selection) isEmpty() bool {
 	return len(s.Events) == 0 && !s.HasReason && !s.IsAll && s.Search.IsEmpty()
 }
 
-func (d *Dashboard) choose(ctx context.Context, a action, s *selection) ([]failure, error) {
+// choose returns the events that the action would apply to now.
+func (d *Dashboard) choose(ctx context.Context, a action, g *rheo.GroupInfo, s *selection) (foundLetters, error) {
 	switch {
-	case s.isEmpty():
-		return nil, fmt.Errorf("%w: no event is selected; select at least one", rheo.ErrInvalid)
+	case s.isEmpty() && a.Name != retryNow:
+		return foundLetters{}, fmt.Errorf("%w: no event is selected; select at least one", rheo.ErrInvalid)
+	case (a.Name == retryKey || a.Name == giveUpKey) && s.Search.Key == "":
+		return foundLetters{}, fmt.Errorf("%w: no key is selected", rheo.ErrInvalid)
 	case a.Name == giveUp && !s.Search.IsEmpty():
-		return nil, fmt.Errorf("%w: only dead letters can be selected by a search", rheo.ErrInvalid)
+		return foundLetters{}, fmt.Errorf("%w: only dead letters can be selected by a search", rheo.ErrInvalid)
 	}
-	failures, err := a.concerns(d, ctx, s)
-	return s.filter(failures), err
+	found, err := a.concerns(d, ctx, g, s)
+	found.failures = s.filter(found.failures)
+	return found, err
 }
 
 // filter applies Events, Until and Reason to failures that already match Search.
 func (s selection) filter(failures []failure) []failure {
 	return slices.DeleteFunc(slices.Clone(failures), func(f failure) bool {
 		switch {
-		case len(s.Events) > 0:
-			return !slices.Contains(s.Events, f.position)
 		case !s.Until.IsZero() && f.At.After(s.Until):
 			return true
+		case len(s.Events) > 0:
+			return !slices.Contains(s.Events, f.position)
 		case !s.HasReason:
 			return false
 		}
@@ -113,9 +117,6 @@ func (s selection) filter(failures []failure) []failure {
 func (s selection) returnPage(a action) (name string, q url.Values) {
 	list, _ := url.ParseQuery(s.List)
 	switch {
-	case a.Name == cancel:
-		list.Set("stream", s.Stream)
-		return "scheduled", list
 	case a.Name != redrive && a.Name != discard:
 		return "group", s.groupID.query()
 	case len(list) > 0:

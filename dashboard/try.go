@@ -3,8 +3,11 @@ package dashboard
 import (
 	"context"
 	"fmt"
+	"net/url"
+	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/jobs"
 )
 
 // Before redriving a thousand dead letters, users want to know whether their fix works. This page lets them redrive
@@ -14,8 +17,12 @@ type tryPage struct {
 	Title, Text, Error string
 	State              string // one of the state constants below
 	Rest               *offer
+	Fields             url.Values // of the form for the rest
 	Back               string
 }
+
+// redrivenField is the URL parameter that says when the event was redriven.
+const redrivenField = "redriven"
 
 func (v *view) loadTry(ctx context.Context) (any, error) {
 	s, err := parseSelection(v.Query)
@@ -29,12 +36,24 @@ func (v *view) loadTry(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	g, err := v.findGroup(ctx, s.groupID)
+	if err != nil {
+		return nil, err
+	}
+	redriven, _ := time.Parse(time.RFC3339Nano, v.Query.Get(redrivenField))
+	if state.State == rheo.StateHandledOrDiscarded && state.At.Before(redriven) { // the last discard was of other events
+		state.State = rheo.StateFinished
+	}
 	page := &tryPage{State: stateDone, Error: state.Error, Back: s.returnURL(actions[redrive])}
 	which := "event " + formatNumber(s.Events[0].Sequence)
 	switch state.State {
 	case rheo.StateFinished:
 		page.Title = "It worked"
 		page.Text = s.Group + " has handled " + which + "."
+		if state.Job == string(jobs.Cancelled) {
+			page.Title = "The job was cancelled"
+			page.Text = s.Group + " has finished " + which + " without a success."
+		}
 	case rheo.StateInFlight:
 		page.State = stateFlight
 		page.Title = s.Group + " is handling the event"
@@ -49,13 +68,22 @@ func (v *view) loadTry(ctx context.Context) (any, error) {
 		page.Text = s.Group + " has given up on " + which + " once more."
 	case rheo.StateWaiting, rheo.StateNotReached:
 		page.State = stateNew
-		page.Title = "Waiting for a consumer"
-		page.Text = "No consumer of " + s.Group + " has fetched " + which + " yet."
+		page.Title, page.Text = describeWait(g, &state, which)
 	default:
 		page.Title = "It is no longer a dead letter"
 		page.Text = fmt.Sprintf("In %s, %s is %s.", s.Group, which, state)
 	}
-	return page, v.offerRest(ctx, page, s)
+	return page, v.offerRest(ctx, page, g, s)
+}
+
+func describeWait(g *rheo.GroupInfo, state *rheo.EventState, which string) (title, text string) {
+	switch {
+	case g.Paused != "":
+		return "The group is paused", g.Name + " gets " + which + " when the pause ends."
+	case state.Why != "" && g.HasConsumers:
+		return "The event is waiting", fmt.Sprintf("In %s, %s is %s.", g.Name, which, state)
+	}
+	return "Waiting for a consumer", "No consumer of " + g.Name + " has fetched " + which + " yet."
 }
 
 const (
@@ -67,13 +95,14 @@ const (
 )
 
 // offerRest adds a button that redrives the rest of the selection.
-func (v *view) offerRest(ctx context.Context, page *tryPage, s selection) error {
+func (v *view) offerRest(ctx context.Context, page *tryPage, g *rheo.GroupInfo, s selection) error {
 	s.Events = nil
 	if s.isEmpty() {
 		return nil
 	}
-	letters, err := v.choose(ctx, actions[redrive], &s)
-	if rest := len(letters); rest > 0 {
+	letters, err := v.choose(ctx, actions[redrive], g, &s)
+	if rest := len(letters.failures); rest > 0 {
+		page.Fields = newSteadyFields(g, &s, positionsOf(letters.failures))
 		page.Rest = &offer{
 			Label: "Redrive the other " + formatNumber(rest), URL: redrive + "?" + s.query().Encode(), IsPost: true, IsMain: page.State == stateDone,
 		}

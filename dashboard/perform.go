@@ -1,0 +1,164 @@
+package dashboard
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/redriveplan"
+)
+
+// This file answers the POST request of a confirmation.
+
+const auditMessage = "somebody has changed events in the dashboard"
+
+// outcome is what an action has done. Of the counted events, the chosen ones were still there, and done have changed.
+type outcome struct {
+	group                 *rheo.GroupInfo // as it was before; nil if the action was refused
+	counted, chosen, done int
+	message               string // replaces the usual first sentence
+	more                  string // further sentences, each of which starts with a space
+	isCut                 bool   // the events couldn't all be read in time
+}
+
+// serveAction performs an action, and shows its result.
+func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action) {
+	v := d.newView(r)
+	if v.User == "" {
+		http.Error(w, "you have read-only access", http.StatusForbidden)
+		return
+	}
+	s, err := parseSelection(v.Query)
+	if r.ParseForm() != nil {
+		err = errIncomplete
+	}
+	if err != nil {
+		v.serveFailure(w, r, nothingChanged, err, "./")
+		return
+	}
+	if a.Name == replay && v.recountChangedReplay(w, r) || a.Name == pauseKey && v.askAboutSpaces(w, r) {
+		return
+	}
+	ctx, cancel := newActionContext(r)
+	defer cancel()
+	began := time.Now()
+	result, err := v.perform(ctx, a, &s, r.Form)
+	d.reads.forget()
+	left := redriveplan.New(ctx, d.group(s.groupID), err)
+	if err == nil || left != nil || result.done > 0 || errors.Is(err, rheo.ErrAmbiguous) {
+		v.logAction(ctx, a, &s, r.Form, result.done)
+	}
+	back := s.returnURL(a)
+	switch {
+	case left != nil:
+		v.serveOvertaken(w, r, &s, &result, left)
+	case errors.Is(err, rheo.ErrNotFound):
+		v.serveFailure(w, r, a.describePart(&result), fmt.Errorf("%w: the group %q or its stream has been deleted", rheo.ErrNotFound, s.Group), "./")
+	case err != nil:
+		v.serveFailure(w, r, a.describePart(&result), err, back)
+	case result.done < result.counted:
+		texts := []string{a.describeMissed(result.counted-result.done, result.isCut) + result.more}
+		v.serveReport(w, r, http.StatusConflict, &reportPage{Title: a.describePart(&result), Texts: texts, Back: back})
+	default:
+		next, q := s.returnPage(a)
+		if a.Name == redrive && len(s.Events) == 1 {
+			next = "try"
+			q = s.query()
+			q.Set(redrivenField, began.UTC().Format(time.RFC3339Nano))
+		}
+		message := cmp.Or(result.message, countOf(result.done, a.Thing)+" "+a.Past+".") + result.more
+		v.serveSuccess(w, r, ticket(r.Form.Get(ticketField)), message, next, q)
+	}
+}
+
+func (v *view) logAction(ctx context.Context, a action, s *selection, form url.Values, events int) {
+	v.options.Logger.LogAttrs(ctx, slog.LevelInfo, auditMessage, slog.String("user", v.User),
+		slog.String("action", a.Name), slog.String("stream", s.Stream), slog.String("group", s.Group), slog.Int("events", events),
+		slog.String("reason", s.Reason), slog.String("key", form.Get("key")), slog.String("search", formatCommand(s.Search.flags()...)),
+		slog.Bool("out_of_order", form.Get(outOfOrderField) == "yes"))
+}
+
+func (v *view) perform(ctx context.Context, a action, s *selection, form url.Values) (result outcome, err error) {
+	if err := v.tickets.redeem(ctx, ticket(form.Get(ticketField))); err != nil {
+		return result, err
+	}
+	g, err := v.group(s.groupID).Info(ctx)
+	if err != nil {
+		return result, err
+	}
+	if form.Get(groupField) != identifyGroup(&g) {
+		return result, fmt.Errorf("%w: the group has been deleted and created again since you were asked to confirm", rheo.ErrConflict)
+	}
+	v.reads.forget() // the action must not rely on what a page has read
+	switch a.Name {
+	case replay:
+		result, err = v.runReplay(ctx, &g, form)
+	case pause, resume, pauseKey, resumeKey:
+		result, err = v.runPause(ctx, a, &g, form)
+	case retryKey, giveUpKey:
+		result, err = v.runKeyAction(ctx, a, &g, s, form)
+	default:
+		result, err = v.runOnCounted(ctx, a, &g, s, form)
+	}
+	result.group = &g
+	if result.done > 0 {
+		result.more += a.describePause(&g)
+	}
+	return result, err
+}
+
+// runOnCounted applies the action to the events that were counted and still match the selection.
+func (v *view) runOnCounted(ctx context.Context, a action, g *rheo.GroupInfo, s *selection, form url.Values) (result outcome, err error) {
+	isCounted, err := decodePositions(form.Get(countedField))
+	if err != nil {
+		return result, err
+	}
+	if len(s.Events) > 0 { // "Try one first" sends the form of the whole selection
+		maps.DeleteFunc(isCounted, func(at position, _ bool) bool { return !slices.Contains(s.Events, at) })
+	}
+	if len(isCounted) == 0 && a.Name != retryKey { // which also ends a throttle
+		return result, errIncomplete
+	}
+	found, err := v.choose(ctx, a, g, s)
+	if err != nil {
+		return result, err
+	}
+	chosen := slices.DeleteFunc(found.failures, func(f failure) bool { return !isCounted[f.position] })
+	if form.Get(outOfOrderField) == "yes" {
+		ctx = rheo.AllowOutOfOrder(ctx)
+	}
+	done, err := a.run(v.group(s.groupID), ctx, chosen)
+	return outcome{counted: len(isCounted), chosen: len(chosen), done: done, isCut: found.isCut}, err
+}
+
+// describePart returns the title of a page about an action that has done less than it should.
+func (a action) describePart(result *outcome) string {
+	if result.done == 0 {
+		return nothingChanged
+	}
+	return formatNumber(result.done) + " of " + countOf(result.counted, a.Thing) + " " + a.Past
+}
+
+func (a action) describeMissed(missed int, isCut bool) string {
+	text := countVerb(int64(missed), a.Thing, "was", "were") + " left out. " + a.Missed
+	if isCut {
+		text += " There were also too many to read them all, so count again."
+	}
+	return text
+}
+
+// describePause returns a sentence that starts with a space, if the group's pause holds back what the action delivers.
+func (a action) describePause(g *rheo.GroupInfo) string {
+	if g.Paused == "" || !a.Delivers {
+		return ""
+	}
+	return " The group is paused, so it gets nothing until the pause ends."
+}
