@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/wording"
 )
 
 // Holds summarizes the open circuit breakers of all of a group's consumers, so that a hold shared by twenty
@@ -64,7 +65,7 @@ func compareHolds(a, b rheo.Hold) int {
 func (h *Hold) Subject() string {
 	switch h.Kind {
 	case rheo.HoldKey:
-		return fmt.Sprintf("the key %.60q", h.Key)
+		return "the key " + wording.QuoteKey(h.Key)
 	case rheo.HoldType:
 		return fmt.Sprintf("the type %.60q", h.Type)
 	case rheo.HoldEarlier:
@@ -97,7 +98,7 @@ func (h Holds) Subject() string {
 
 // describeSeveral counts two or more holds of one kind, and names the oldest two.
 func describeSeveral(holds []Hold) string {
-	names := fmt.Sprintf("%.30q and %.30q", holds[0].Key+holds[0].Type, holds[1].Key+holds[1].Type)
+	names := wording.QuoteKey(holds[0].Key+holds[0].Type) + " and " + wording.QuoteKey(holds[1].Key+holds[1].Type)
 	if len(holds) > 2 {
 		names = "such as " + names
 	}

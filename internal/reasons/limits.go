@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/wording"
 )
 
 // DescribeLimits summarizes a non-empty result of [rheo.Group.Limits] in a phrase to display after the group's
@@ -17,7 +18,7 @@ func DescribeLimits(limits []rheo.Limit, config *rheo.GroupConfig) string {
 	for _, limit := range limits {
 		switch {
 		case limit.Key != "":
-			keys = append(keys, fmt.Sprintf("%.60q (%s)", limit.Key, NameLimit(limit, config)))
+			keys = append(keys, fmt.Sprintf("%s (%s)", wording.QuoteKey(limit.Key), NameLimit(limit, config)))
 		case limit.Kind == rheo.LimitRate:
 			parts = append(parts, "has reached its rate limit of "+config.Rate.String())
 		default:

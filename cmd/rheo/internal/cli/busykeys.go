@@ -57,7 +57,7 @@ func (k busyKeys) print(a *app) error {
 	slices.SortFunc(busy, func(a, b *busyKey) int { return cmp.Or(b.behind-a.behind, cmp.Compare(a.first.Key, b.first.Key)) })
 	t := newTable(">WAITING", "KEY", "BEHIND EVENT", "WHICH")
 	for _, key := range busy[:min(most, len(busy))] {
-		t.add(formatNumber(key.behind), formatText(key.first.Key), formatText(key.first.ID), describeHolder(&key.first))
+		t.add(formatNumber(key.behind), formatKey(key.first.Key), formatText(key.first.ID), describeHolder(&key.first))
 	}
 	if err := a.printText("\nevents waiting for an earlier one with the same key:"); err != nil {
 		return err
@@ -74,7 +74,7 @@ func describeHolder(e *rheo.PendingEvent) string {
 	case !e.Until.IsZero():
 		return "is deferred"
 	}
-	return "waits for a consumer"
+	return "has not started"
 }
 
 // printFailingKeys lists the keys whose events are failing, even if no circuit breaker is open for them.
@@ -84,7 +84,7 @@ func (a *app) printFailingKeys(keys []reasons.Key) error {
 	}
 	t := newTable(">FAILED", ">NOT TRIED", "KEY", "REASON")
 	for _, key := range keys {
-		t.add(formatNumber(key.Failed), formatNumber(key.Others), formatText(key.Key), formatText(key.Reason))
+		t.add(formatNumber(key.Failed), formatNumber(key.Others), formatKey(key.Key), formatText(key.Reason))
 	}
 	if err := a.printText("\nkeys whose events fail:"); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,16 +54,20 @@ func (a *app) reportError(ctx context.Context, cmd *cobra.Command, err error) in
 	return exitFailed
 }
 
-func (a *app) printError(err error) {
-	text := shortenMessage(a.hidePasswords(strings.TrimPrefix(err.Error(), "rheo: ")))
-	// Drivers indent their details, but printNote doesn't wrap indented lines.
-	a.printNote("rheo: %s", strings.ReplaceAll(text, "\n\t", "\n"))
+func (a *app) printError(err error) { a.printNote("rheo: %s", a.describeError(err)) }
+
+// describeError returns an error as one line. An error can quote a key, a handler's error or a server's reply, whose own
+// lines could pose as our advice. To add lines of ours, use withAdvice.
+func (a *app) describeError(err error) string {
+	text := a.hidePasswords(strings.TrimPrefix(err.Error(), "rheo: "))
+	text = lineBreak.ReplaceAllStringFunc(strings.TrimSpace(text), func(found string) string {
+		return cmp.Or(strings.TrimSpace(found), ";") + " "
+	})
+	return formatText(escapeControls(shortenMessage(text)))
 }
 
-// describeError returns an error as one line, for use inside a sentence.
-func (a *app) describeError(err error) string {
-	return formatText(shortenMessage(a.hidePasswords(strings.TrimPrefix(err.Error(), "rheo: "))))
-}
+// lineBreak matches the space between two lines, and the punctuation mark that ends the first, if any.
+var lineBreak = regexp.MustCompile(`[.,:;]?\s*\n\s*`)
 
 // messagePart matches a quoted string or a word.
 var messagePart = regexp.MustCompile(`"(?:\\.|[^"\\\n])*"|\S+`)

@@ -258,12 +258,12 @@ func describeAttempts(most int) string {
 	if most < 0 {
 		return "any number of attempts"
 	}
-	return countOf(most, "attempt") + ", then a dead letter"
+	return "at most " + countOf(most, "attempt") + ", then a dead letter"
 }
 
 func (a *app) printVerdict(g *diagnosedGroup) error {
 	return a.printText("group %s of stream %s, created %s\n%s\n%s; %s", g.Name, g.Stream, formatTime(g.CreatedAt),
-		g.Diagnosis.VerdictText, describeUnfinished(&g.GroupInfo), countOf(g.DeadLetters, "dead letter"))
+		formatText(g.Diagnosis.VerdictText), describeUnfinished(&g.GroupInfo), countOf(g.DeadLetters, "dead letter"))
 }
 
 func (a *app) describeGroup(g *diagnosedGroup) error {

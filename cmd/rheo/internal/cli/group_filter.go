@@ -44,7 +44,7 @@ func (a *app) confirmFilter(ctx context.Context, group *rheo.Group, info *rheo.G
 		return nil
 	}
 	if !isComplete && limited.Err() == nil {
-		a.printNote("Cannot check all waiting events: %s", a.hidePasswords(err.Error()))
+		a.printNote("Cannot check all waiting events: %s", err)
 	}
 	if slices.Contains(wanted.Types, "none") || slices.Contains(wanted.Keys, "none") {
 		a.printNote("In a filter, \"none\" is an ordinary type or key. To remove the filter instead:\n  %s",

@@ -42,7 +42,7 @@ func TestEventsThatWereGivenBackAreBehindNobody(t *testing.T) {
 	t.Parallel()
 	s := newSQLite(t)
 	s.settleAll(t, []string{"a", "b", "c", "c"}, func(string) store.Settlement { return store.Settlement{Outcome: store.Release} })
-	contains(t, s.ok("group", "info", "n", "g"), "4 events unfinished", "      1  c ", "waits for a consumer")
+	contains(t, s.ok("group", "info", "n", "g"), "4 events unfinished", "      1  c ", "has not started")
 	if list := s.ok("pending", "n", "g"); strings.Count(list, "behind its key") != 1 {
 		t.Errorf("only one event waits behind its key:\n%s", list)
 	}

@@ -157,7 +157,7 @@ func (j *jobChange) run(ctx context.Context, args []string) error {
 	isOneJob := len(j.filter.IDs) == 1 && plan.Count == 1
 	switch {
 	case plan.Count == 0 && len(named) > 0:
-		return fmt.Errorf("nothing has changed\n%s", strings.Join(j.explainNamed(named, true), "\n"))
+		return withAdvice(errors.New("nothing has changed"), "%s", strings.Join(j.explainNamed(named, true), "\n"))
 	case plan.Count == 0:
 		j.app.printNote("No %s job matches.", j.targets)
 	case !isOneJob:
@@ -254,8 +254,12 @@ func (j *jobChange) findByID(ctx context.Context, streams []string, id string) (
 		return found, err
 	}
 	for _, stream := range streams { // only Get finds a job that has no row yet
-		r, err := j.admin.Get(ctx, stream+"/"+strings.TrimPrefix(id, stream+"/"))
-		if !errors.Is(err, rheo.ErrNotFound) {
+		// The ID of a periodic job starts with the name of its queue, even if it is in a priority class.
+		for _, prefix := range slices.Compact([]string{stream, findQueueOf(ctx, j.conn.Stream(stream))}) {
+			r, err := j.admin.Get(ctx, prefix+"/"+strings.TrimPrefix(id, prefix+"/"))
+			if errors.Is(err, rheo.ErrNotFound) || err == nil && !slices.Contains(streams, r.Stream) {
+				continue
+			}
 			return []jobs.Record{r}, err
 		}
 	}
@@ -340,7 +344,7 @@ func (j *jobChange) applyPlan(ctx context.Context, plan *jobs.Plan, left []strin
 		j.app.printNote("A job that has the status waiting runs once its batch has finished.")
 	}
 	if leftCount > 0 {
-		return fmt.Errorf("left %s unchanged\n%s", countOf(leftCount, "job"), strings.Join(left, "\n"))
+		return withAdvice(fmt.Errorf("left %s unchanged", countOf(leftCount, "job")), "%s", strings.Join(left, "\n"))
 	}
 	return nil
 }

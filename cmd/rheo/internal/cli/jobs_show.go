@@ -99,7 +99,7 @@ func formatJob(r *jobs.Record, width int) string {
 	add("stream", r.Stream)
 	add("group", r.Group)
 	add("type", r.Type)
-	add("key", r.Key)
+	add("key", wording.Key(r.Key))
 	if r.Batch != nil { // it isn't due until its batch has finished
 		add("inserted", formatTime(r.RunAt))
 	} else {

@@ -58,7 +58,8 @@ func (a *app) explainNoMatchIn(ctx context.Context, streams []*rheo.Stream, filt
 			}
 		}
 		if err := checkWherePath(ctx, streams, c); err != nil {
-			a.printNote("%s%s", strings.ToUpper(err.Error()[:1]), err.Error()[1:])
+			text := a.describeError(err)
+			a.printNote("%s%s", strings.ToUpper(text[:1]), text[1:])
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,7 +20,7 @@ import (
 )
 
 // This file prints results, as text or with --json. Keys, payloads and errors are untrusted and may contain terminal
-// control sequences, so they must go through formatText or escapeControls.
+// control sequences, or line breaks that make them look like our advice, so they must go through formatText.
 
 // sharedWriter serializes writes from the event printer, the logger, progress bars and consume --exec commands.
 type sharedWriter struct {
@@ -99,13 +100,24 @@ func (a *app) printResult(value any, format string, args ...any) error {
 
 // printText prints to stdout, wrapping long lines on a terminal.
 func (a *app) printText(format string, args ...any) error {
-	_, err := fmt.Fprintln(a.stdout, wrapLines(escapeControls(fmt.Sprintf(format, args...)), a.width))
+	_, err := fmt.Fprintln(a.stdout, wrapLines(a.formatMessage(format, args), a.width))
 	return outputError(err)
 }
 
 // printNote is like printText, but prints to stderr.
 func (a *app) printNote(format string, args ...any) {
-	fmt.Fprintln(a.stderr, wrapLines(escapeControls(fmt.Sprintf(format, args...)), a.noteWidth))
+	fmt.Fprintln(a.stderr, wrapLines(a.formatMessage(format, args), a.noteWidth))
+}
+
+// formatMessage is like [fmt.Sprintf], but keeps each error on one line.
+func (a *app) formatMessage(format string, args []any) string {
+	args = slices.Clone(args)
+	for i, arg := range args {
+		if err, ok := arg.(error); ok {
+			args[i] = a.describeError(err)
+		}
+	}
+	return escapeControls(fmt.Sprintf(format, args...))
 }
 
 // suggest prints a follow-up command that the user may want to run.
@@ -205,7 +217,7 @@ func (p *eventPrinter) formatRow(row eventRow) string {
 		idWidth      = 36  // the length of a generated ID
 		oneLineWidth = 160 // leaves room for a short payload
 	)
-	short := fmt.Sprintf("%s  %-*s  %-16s", row.first, max(16, p.typeWidth), formatText(row.eventType), formatText(row.key))
+	short := fmt.Sprintf("%s  %-*s  %-16s", row.first, max(16, p.typeWidth), formatText(row.eventType), formatKey(row.key))
 	long := fmt.Sprintf("%-*s  %s", idWidth, formatText(row.id), formatText(row.text))
 	switch {
 	case p.app.width == 0:
@@ -261,6 +273,9 @@ func formatDuration(d time.Duration) string {
 	}
 	return formatNumber(int64(d.Hours()/24)) + " days"
 }
+
+// formatKey is like formatText, but quotes a key that would look like another one.
+func formatKey(key string) string { return formatText(wording.Key(key)) }
 
 // formatText makes untrusted text safe to print on one line. It returns "-" for empty text.
 func formatText(s string) string {

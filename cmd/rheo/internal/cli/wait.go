@@ -194,7 +194,7 @@ func (a *app) printProgress(g *diagnosedGroup, last []diagnosis.Finding) []diagn
 		}
 	}
 	if !hasPrinted && g.Diagnosis.Outlook != nil {
-		a.printNote("%s", g.Diagnosis.Outlook.Text)
+		a.printNote("%s", formatText(g.Diagnosis.Outlook.Text))
 	}
 	return g.Diagnosis.Findings
 }
