@@ -6,20 +6,38 @@ package dashboard
 //	rheo cancel --key 'it'\''s' -- -x reminder
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/reasons"
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
 // Command returns a quoted command line for the named subcommand, such as "group pause".
 func (v *view) Command(name string, arguments []string, flags ...string) string {
+	flags = attachValues(flags)
 	words := slices.Concat(arguments, flags)
 	if slices.ContainsFunc(arguments, func(argument string) bool { return strings.HasPrefix(argument, "-") }) {
 		words = slices.Concat(flags, []string{"--"}, arguments)
 	}
 	return strings.TrimSpace(v.options.Command + " " + name + " " + formatCommand(words...))
+}
+
+// attachValues writes --key=--json for a value that rheo would otherwise refuse, because it looks as if an unset shell
+// variable had made --key swallow the next flag.
+func attachValues(flags []string) (attached []string) {
+	takeText := []string{"--id", "--key", "--type", "--group", "--reason", "--exact-reason"}
+	for i := 0; i < len(flags); i++ {
+		word := flags[i]
+		if slices.Contains(takeText, word) && i+1 < len(flags) && strings.HasPrefix(flags[i+1], "--") {
+			i++
+			word += "=" + flags[i]
+		}
+		attached = append(attached, word)
+	}
+	return attached
 }
 
 func formatCommand(words ...string) string {
@@ -30,40 +48,87 @@ func formatCommand(words ...string) string {
 	return strings.Join(quoted, " ")
 }
 
-// actionCommand returns the rheo command that is equivalent to an action. It lists the events' IDs or, if there are
-// many, the flags that select them. It returns "" if no short command selects exactly these events.
+// actionCommand returns the rheo command that applies an action to the chosen failures, and to no others, or "" if there
+// is no short one.
 func (v *view) actionCommand(name string, s selection, chosen []failure) string {
-	const (
-		few  = 3
-		most = 2 * lettersOnPage
-	)
-	var words []string
-	flags, hasFlags := s.flags()
-	switch {
-	case name == retryNow:
-	case len(chosen) > few && hasFlags && !v.searchesShownPayload(&s.Search):
-		words = flags
-	case len(chosen) > most, len(chosen) == 0, slices.ContainsFunc(chosen, func(f failure) bool { return !f.isRead() }):
+	if len(chosen) == 0 {
 		return ""
-	default:
-		for i := range chosen {
-			words = append(words, "--id", chosen[i].ID)
-		}
 	}
-	if name == giveUpInFlight {
-		return v.Command(giveUp, []string{s.Stream, s.Group}, append(words, "--in-flight")...)
+	// A pending event has no time of failure, so only a list can leave out those that fail later.
+	flags, ok := listEvents(s, chosen)
+	switch name {
+	case redrive, discard:
+		flags, ok = v.selectLetters(s, chosen)
+	case giveUpInFlight:
+		name = giveUp
+		flags = append(flags, "--in-flight")
+	case retryKey, giveUpKey:
+		name = keyActions[name].command
+		flags = append([]string{"--key", s.Search.Key}, flags...)
 	}
-	return v.Command(name, []string{s.Stream, s.Group}, words...)
+	if !ok {
+		return ""
+	}
+	return v.Command(name, []string{s.Stream, s.Group}, flags...)
 }
 
-// flags returns the equivalent command-line flags. ok is false if flags can't express the selection.
-func (s selection) flags() (flags []string, ok bool) {
-	if s.Search.FailedSince != "" && !s.Until.IsZero() { // leave out later failures, as the button does
-		s.Search.FailedBefore = s.Until.Add(time.Microsecond).UTC().Format(time.RFC3339Nano)
+// selectLetters returns the flags of the search and the reason if those select the same dead letters, or else a list.
+func (v *view) selectLetters(s selection, chosen []failure) (flags []string, ok bool) {
+	last := slices.MaxFunc(chosen, func(a, b failure) int { return a.At.Compare(b.At) })
+	fixed := s.Search.withFixedTimes()
+	fixed.FailedBefore = last.At.Add(time.Microsecond).UTC().Format(time.RFC3339Nano)
+	needsList := len(s.Events) > 0 || v.searchesShownPayload(&s.Search) || s.HasReason && !reasons.IsWritable(s.Reason)
+	if s.Search.Error != "" { // unlike the page, --reason heeds letter case
+		isMissed := func(f failure) bool { return !reasons.Contains(f.Error, s.Search.Error) }
+		needsList = needsList || !reasons.IsWritable(s.Search.Error) || slices.ContainsFunc(chosen, isMissed)
 	}
-	flags = s.Search.flags()
+	if needsList {
+		flags, ok = listEvents(s, chosen)
+		return append(flags, "--failed-before", fixed.FailedBefore), ok
+	}
 	if s.HasReason {
-		flags = append(flags, "--reason", s.Reason)
+		flags = []string{"--exact-reason", s.Reason}
 	}
-	return flags, len(s.Events) == 0 && !s.isEmpty() && (!s.HasReason || s.Reason != "" && s.Search.Error == "")
+	return append(flags, fixed.flags()...), true
+}
+
+// listEvents returns flags that name each event by its position, because an ID can occur more than once. A few IDs or the
+// reason are added for the reader, and so that the command fails to match in another store.
+func listEvents(s selection, chosen []failure) (flags []string, ok bool) {
+	const (
+		fewIDs     = 3
+		mostRanges = 2 * lettersOnPage
+	)
+	positions := slices.Clone(s.Events)
+	hasIDs := len(chosen) <= fewIDs
+	for i := range chosen {
+		hasIDs = hasIDs && chosen[i].isRead()
+		if len(s.Events) == 0 {
+			positions = append(positions, chosen[i].position)
+		}
+	}
+	if hasIDs {
+		for i := range chosen {
+			flags = append(flags, "--id", chosen[i].ID)
+		}
+	} else if len(s.Events) == 0 && reasons.IsWritable(s.Reason) {
+		flags = []string{"--exact-reason", s.Reason}
+	}
+	ranges := formatRanges(positions)
+	return append(flags, "--sequence", strings.Join(ranges, ",")), len(ranges) <= mostRanges
+}
+
+// formatRanges sorts the positions, and returns texts such as "0:17" and "2:5-9".
+func formatRanges(positions []position) (ranges []string) {
+	slices.SortFunc(positions, comparePositions)
+	var first position
+	for i, at := range positions {
+		if i == 0 || positions[i-1] != (position{at.Partition, at.Sequence - 1}) {
+			first = at
+			ranges = append(ranges, fmt.Sprintf("%d:%d", at.Partition, at.Sequence))
+			continue
+		}
+		ranges[len(ranges)-1] = fmt.Sprintf("%d:%d-%d", at.Partition, first.Sequence, at.Sequence)
+	}
+	return ranges
 }

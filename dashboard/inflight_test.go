@@ -31,7 +31,7 @@ func TestGiveUpInFlight(t *testing.T) {
 		const button = "confirm?action=give-up-in-flight&amp;event=0-1"
 		b.see(group, "export-1", "page &lt;7&gt;", button)
 		b.see("stream?stream=orders&event=0-1", button)
-		b.see("confirm?action=give-up-in-flight&"+event, "Give up on 1 event in flight?", "rheo give-up orders billing --id export-1 --in-flight")
+		b.see("confirm?action=give-up-in-flight&"+event, "Give up on 1 event in flight?", "rheo give-up orders billing --id export-1 --sequence 0:1 --in-flight")
 		if strings.Contains(b.send(http.MethodGet, group).Body.String(), button) {
 			b.Error("a person who can only look has the button")
 		}

@@ -84,15 +84,15 @@ func TestPagesOfDeadLetters(t *testing.T) {
 func TestSearchAndRedrive(t *testing.T) {
 	t.Parallel()
 	for search, flags := range map[string]string{
-		"key=c-4": "--key c-4",
-		"field=payload.customer.email&op=%3D&value=c4@example.com": `--where 'payload.customer.email = "c4@example.com"'`,
-		"key=c-4&error=bill.go": "--key c-4 --reason bill.go",
+		"key=c-4": "--key c-4 --failed-before ",
+		"field=payload.customer.email&op=%3D&value=c4@example.com": `--failed-before 2000-01-01T00:00:00.000001Z --where 'payload.customer.email = "c4@example.com"'`,
+		"key=c-4&error=bill.go": "--key c-4 --reason bill.go --failed-before ",
 	} {
 		t.Run(search, func(t *testing.T) {
 			withDashboard(t, func(b *testbed) {
 				billing := b.fillLetters()
 				question := findLink(b.see("letters?"+search, "13 of 130 dead letters"), "Redrive 13…")
-				b.see(question, html.EscapeString("rheo redrive orders billing "+flags)+"<")
+				b.see(question, html.EscapeString("rheo redrive orders billing "+flags))
 				if page := b.confirm(question, "Redrive 13 events?"); !strings.Contains(page, "No dead letter matches") {
 					t.Error("the list is not empty")
 				}
@@ -205,7 +205,7 @@ func TestMaskedPayloads(t *testing.T) {
 		// What people see can be searched. A command must not do that, because it would compare the stored payloads.
 		b.see("stream?stream=orders&field=payload.sum&op=%3D&value=1", "c-1<")
 		question := findLink(b.see("letters?field=payload.sum&op=%3C&value=5"), "Discard 5…")
-		if page := b.see(question, "--id o-4"); strings.Contains(page, "--where") {
+		if page := b.see(question, "rheo discard orders billing --sequence "); strings.Contains(page, "--where") {
 			t.Error("the command has a condition")
 		}
 		b.confirm(question, "Discard 5 dead letters?")

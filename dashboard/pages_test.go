@@ -46,7 +46,7 @@ func TestPages(t *testing.T) {
 		b.see("replay?stream=orders&group=billing", "Replay 20 events", "rheo replay orders billing --since 1999-12-31T23:01:00Z --before 2000-01-01T00:01:00Z")
 		b.see("find?q=bill", "billing")
 		b.see("find?q=o-3", "OrderPlaced")
-		b.see("confirm?action=retry-now&stream=orders&group=billing", "Retry 1 event now?", "rheo retry-now orders billing<")
+		b.see("confirm?action=retry-now&stream=orders&group=billing", "Retry 1 event now?", "rheo retry-now orders billing --id o-8 --sequence ")
 	})
 }
 

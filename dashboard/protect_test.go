@@ -174,10 +174,10 @@ func TestCommands(t *testing.T) {
 		b.fill()
 		for path, commands := range map[string][]string{
 			"dead-letters": {
-				"rheo redrive orders billing --reason &#39;no address for …&#39;<",
+				"rheo redrive orders billing --exact-reason &#39;no address for …&#39; --failed-before ",
 				"rheo redrive orders billing --id o-", "rheo discard orders billing --id o-",
 			},
-			"group?stream=orders&group=billing": {"rheo retry-now orders billing<", "rheo give-up orders billing --id o-8<"},
+			"group?stream=orders&group=billing": {"rheo retry-now orders billing --id o-8 --sequence ", "rheo give-up orders billing --id o-8 --sequence "},
 		} {
 			html := b.send(http.MethodGet, path).Body.String()
 			for _, command := range commands {

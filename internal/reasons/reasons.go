@@ -98,6 +98,13 @@ func Match(text, reason string) (differs []string, ok bool) {
 	return differs, reason == ""
 }
 
+// IsWritable reports whether the rheo command reads a reason, or a search text, as it is written. The command refuses a
+// blank flag, and takes "-" for the empty error.
+func IsWritable(text string) bool {
+	text = strings.TrimSpace(text)
+	return text != "" && strings.ReplaceAll(text, Anything, "") != "-"
+}
+
 // Contains reports whether an error contains the search text, in which [Anything] acts as a wildcard.
 func Contains(text, typed string) bool {
 	contains := func(text string) (found bool) {
@@ -110,6 +117,11 @@ func Contains(text, typed string) bool {
 		return true
 	}
 	return contains(wording.JoinLines(text)) || contains(Headline(text))
+}
+
+// ContainsFold is like [Contains], but ignores letter case.
+func ContainsFold(text, typed string) bool {
+	return Contains(strings.ToLower(text), strings.ToLower(typed))
 }
 
 // Headline returns an error as a single line, reducing a panic's stack trace to its location.

@@ -53,7 +53,7 @@ func checkDashboard(t *testing.T, store rheo.Store, on screen) {
 
 	s.isReadOnly.Store(true)
 	b.open("dead-letters")
-	b.see("rheo redrive shipments labels --reason")
+	b.see("rheo redrive shipments labels --exact-reason")
 	b.checkPage("read-only")
 }
 

@@ -24,7 +24,7 @@ const deadLetterFilterHelp = `--failed-since and --failed-before compare the tim
 
 type deadLetterFilter struct {
 	event      rheo.Filter
-	reason     string
+	failure    failureFilter
 	conditions []string       // the values of --where, as the user typed them
 	difference timeDifference // among the dead letters of the latest pass
 }
@@ -34,7 +34,7 @@ type deadLetterFilter struct {
 type timeDifference struct{ missed, extra int }
 
 func (f *deadLetterFilter) addFlags(cmd *cobra.Command) {
-	addReason(cmd, &f.reason)
+	f.failure.addFlags(cmd)
 	addFilter(cmd, &f.event)
 	cmd.Flags().Var(newNonZeroTimeFlag(&f.event.FailedSince), "failed-since", "dead letters that failed since this time, such as 1h")
 	cmd.Flags().Var(newNonZeroTimeFlag(&f.event.FailedBefore), "failed-before", "dead letters that failed before this time")
@@ -64,9 +64,9 @@ func (f *deadLetterFilter) withoutTimes() rheo.Filter {
 	return rheo.Filter{IDs: f.event.IDs, Keys: f.event.Keys, Types: f.event.Types, Where: f.event.Where}
 }
 
-// selectLetter reports whether the reason and the times match, and updates f.difference.
+// selectLetter reports whether f.failure and the times match, and updates f.difference.
 func (f *deadLetterFilter) selectLetter(letter *rheo.DeadLetter) bool {
-	if !containsReason(letter.Reason, f.reason) {
+	if !f.failure.selects(&letter.Event, letter.Reason) {
 		return false
 	}
 	isSelected := f.matchesTimes(letter)
@@ -105,10 +105,7 @@ func (f *deadLetterFilter) byFailureTime() *deadLetterFilter {
 
 // formatFlags returns the selection as quoted words for a suggested command.
 func (f *deadLetterFilter) formatFlags() []string {
-	words := formatSelection(&f.event, f.conditions)
-	if f.reason != "" {
-		words = append(words, "--reason", quoteWord(f.reason))
-	}
+	words := append(formatSelection(&f.event, f.conditions), f.failure.formatFlags()...)
 	words = appendTimeFlag(words, "--failed-since", f.event.FailedSince)
 	return appendTimeFlag(words, "--failed-before", f.event.FailedBefore)
 }

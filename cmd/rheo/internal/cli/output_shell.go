@@ -17,6 +17,7 @@ import (
 // formatCommand returns a rheo command line for the current store. words consists of the subcommand, its arguments and
 // then its flags. Pass user-supplied words through [quoteWord].
 func (a *app) formatCommand(words ...string) string {
+	words = attachValues(words)
 	firstFlag := slices.IndexFunc(words, func(word string) bool { return strings.HasPrefix(word, "-") })
 	if firstFlag < 0 {
 		firstFlag = len(words)
@@ -30,6 +31,18 @@ func (a *app) formatCommand(words ...string) string {
 		command += "--store " + quoteWord(a.hidePasswords(a.storeFlag)) + " "
 	}
 	return command + strings.Join(words, " ")
+}
+
+// attachValues writes --key='--json' for a value that refuseEmptyFlags would take for the next flag.
+func attachValues(words []string) (attached []string) {
+	for i, word := range words {
+		if i > 0 && strings.HasPrefix(word, "'--") && strings.HasPrefix(words[i-1], "--") && words[i-1] != "--" {
+			attached[len(attached)-1] += "=" + word
+			continue
+		}
+		attached = append(attached, word)
+	}
+	return attached
 }
 
 // quoteWord quotes a word for the shell. It also quotes any word that starts with "-", so that formatCommand can tell

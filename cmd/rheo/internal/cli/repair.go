@@ -166,7 +166,7 @@ func (a *app) newDiscardCommand() *cobra.Command {
 		},
 	})
 	cmd.Long = discardHelp
-	cmd.Example = `  rheo discard orders billing --reason 'order … has no address'
+	cmd.Example = `  rheo discard orders billing --exact-reason 'order … has no address'
   rheo discard orders billing --failed-before 30d`
 	filter.addFlags(cmd)
 	return cmd
@@ -197,7 +197,7 @@ cause is fixed. Without flags, it applies to all such events of the group.
 With --key alone, it also lifts any throttle that a handler has put on that key.`
 
 func (a *app) newRetryNowCommand() *cobra.Command {
-	var filter pendingFilter
+	var filter pendingSelection
 	cmd := a.newRepairCommand("retry-now", "Retry events now, whatever their backoff or circuit breaker", &repair{
 		thing: "event", result: "%s of stream %s will be delivered to group %s at once", field: "retried",
 		ids: &filter.ids, keys: &filter.keys, find: filter.findDelayed,
@@ -233,8 +233,6 @@ func retryKeysNow(ctx context.Context, group *rheo.Group, keys []string) (retrie
 	return retried, nil
 }
 
-func (f *pendingFilter) hasOnlyKeys() bool { return len(f.ids)+len(f.types) == 0 && f.reason == "" }
-
 // rangesOf converts events to sequence ranges per partition. The events must be sorted by partition and sequence.
 func rangesOf(events []rheo.Event) map[int][]store.Range {
 	ranges := make(map[int][]store.Range)
@@ -248,7 +246,7 @@ func rangesOf(events []rheo.Event) map[int][]store.Range {
 // findDelayed returns the selected events that have failed or are deferred. It includes all deferred events, because
 // only the store knows which ones a circuit breaker deferred. With no filter or only --key it returns nothing, since
 // RetryNow and RetryKeyNow need no list.
-func (f *pendingFilter) findDelayed(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error] {
+func (f *pendingSelection) findDelayed(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error] {
 	if f.hasOnlyKeys() {
 		return func(func(rheo.Event, error) bool) {}
 	}
@@ -262,7 +260,7 @@ func (f *pendingFilter) findDelayed(ctx context.Context, group *rheo.Group) iter
 
 // findPending returns the selected pending events that choose accepts. If choose rejects an event that was named with
 // --id, findPending fails with the reason.
-func (f *pendingFilter) findPending(
+func (f *pendingSelection) findPending(
 	ctx context.Context, group *rheo.Group, choose func(*rheo.PendingEvent) (isWanted bool, whyNot string),
 ) iter.Seq2[rheo.Event, error] {
 	return func(yield func(rheo.Event, error) bool) {
