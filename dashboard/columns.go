@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -40,7 +41,7 @@ func newEventRow(e rheo.Event, columns []string) eventRow {
 		row.Cells = append(row.Cells, formatField(&e, field))
 	}
 	if len(columns) == 0 {
-		row.Cells = []string{showControls(summarizeJSON(e.Payload))}
+		row.Cells = []string{cmp.Or(showControls(summarizeJSON(e.Payload)), "{}")} // the cell is the row's link
 	}
 	if len(e.Payload) > mostBytes {
 		row.Payload = nil
@@ -65,10 +66,11 @@ func formatField(e *rheo.Event, field string) string {
 			text = summarizeJSON(raw)
 		}
 	}
-	if !found || text == "" {
+	text = formatLine(shorten(text, most))
+	if !found || strings.TrimSpace(text) == "" {
 		return "–"
 	}
-	return formatLine(shorten(text, most))
+	return text
 }
 
 // splitPayloadPath splits a field name at every dot that is not escaped with a backslash.

@@ -1,7 +1,9 @@
 package dashboard
 
 import (
+	"cmp"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -73,20 +75,20 @@ func formatTime(t time.Time) string { return formatTimeOfDay(t, "15:04") }
 // formatSeconds is like formatTime, with seconds if the time is today.
 func formatSeconds(t time.Time) string { return formatTimeOfDay(t, "15:04:05") }
 
+// thisYear is how far back a date is printed without its year.
+const thisYear = 300 * 24 * time.Hour
+
 // formatShort formats a time for a sorted table, where the neighboring rows provide the context.
 func formatShort(t time.Time) string {
-	const (
-		recent   = 20 * time.Hour
-		thisYear = 300 * 24 * time.Hour
-	)
+	t = t.Local()
 	age := time.Since(t)
 	switch {
-	case age < recent:
-		return t.Local().Format("15:04:05")
-	case age < thisYear:
-		return t.Local().Format("2 Jan 15:04")
+	case t.Format(time.DateOnly) == time.Now().Format(time.DateOnly):
+		return t.Format("15:04:05")
+	case age > 0 && age < thisYear:
+		return t.Format("2 Jan 15:04")
 	}
-	return t.Local().Format("2 Jan 2006")
+	return t.Format("2 Jan 2006")
 }
 
 // formatDue is like formatShort, but for a time that may be in the future.
@@ -110,6 +112,49 @@ func formatTimeOfDay(t time.Time, today string) string {
 		return "yesterday, " + t.Format("15:04")
 	}
 	return t.Format("Monday, 15:04")
+}
+
+// shownTime captures the day and the time of day in the formats above. Either may be missing.
+var shownTime = regexp.MustCompile(`^(\pL+|\d\d? \pL+)??,? ?(\d\d?:\d\d(?::\d\d)?)?$`)
+
+// parseShownTime reads a time that a page has printed without its year, such as "20:36:20", "yesterday, 09:30" or
+// "4 Jan 23:58". A day without a time means its start.
+func parseShownTime(text string, now time.Time) (t time.Time, ok bool) {
+	m := shownTime.FindStringSubmatch(strings.Join(strings.Fields(text), " "))
+	if m == nil || m[1]+m[2] == "" {
+		return t, false
+	}
+	layout := "15:04"
+	if strings.Count(m[2], ":") == 2 {
+		layout = time.TimeOnly
+	}
+	clock, err := time.Parse(layout, cmp.Or(m[2], "00:00"))
+	day, ok := parseShownDay(strings.ToLower(m[1]), now)
+	return time.Date(day.Year(), day.Month(), day.Day(), clock.Hour(), clock.Minute(), clock.Second(), 0, now.Location()), ok && err == nil
+}
+
+func parseShownDay(text string, now time.Time) (day time.Time, ok bool) {
+	switch text {
+	case "", "today":
+		return now, true
+	case "yesterday":
+		return now.AddDate(0, 0, -1), true
+	}
+	for ago := range 7 {
+		day = now.AddDate(0, 0, -ago)
+		if strings.EqualFold(text, day.Weekday().String()) {
+			return day, true
+		}
+	}
+	// Choose the earliest year in which the date would be printed without it. The extra days allow for the time of day.
+	earliest := now.Add(-thisYear).AddDate(0, 0, -2)
+	for year := earliest.Year(); year <= earliest.Year()+1; year++ {
+		day, err := time.Parse("2 Jan 2006", text+" "+strconv.Itoa(year))
+		if err == nil && day.After(earliest) {
+			return day, true
+		}
+	}
+	return day, false
 }
 
 func formatExactTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05.000000 MST") }

@@ -1,7 +1,11 @@
 package dashboard
 
 import (
+	"encoding/json"
+	"regexp"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 )
 
 // This file formats payloads without parsing them and stops at a limit, so that showing a large payload costs no more
@@ -38,9 +42,17 @@ type jsonPrinter struct {
 }
 
 func (p *jsonPrinter) print(document []byte, limit int) (text string, complete bool) {
-	for _, c := range document {
+	for i := 0; i < len(document); i++ {
+		c := document[i]
 		if p.Len() >= limit {
 			return strings.ToValidUTF8(p.String(), ""), false
+		}
+		if p.inText && !p.escaped && c == '\\' {
+			if r, length := decodeEscape(document[i:]); isVisible(r) {
+				p.WriteRune(r)
+				i += length - 1
+				continue
+			}
 		}
 		if p.inText {
 			p.WriteByte(c)
@@ -51,6 +63,28 @@ func (p *jsonPrinter) print(document []byte, limit int) (text string, complete b
 		p.printOutsideText(c)
 	}
 	return p.String(), true
+}
+
+// unicodeEscape matches a surrogate pair, or else a single escape.
+var unicodeEscape = regexp.MustCompile(`^(?:\\u(?i:d[89ab]..)\\u(?i:d[c-f]..)|\\u....|\\/)`)
+
+// decodeEscape decodes an escape such as \u00fc at the start of text. It returns 0 for an escape such as \n.
+func decodeEscape(text []byte) (r rune, length int) {
+	const longest = len(`\ud83d\ude00`)
+	escape := unicodeEscape.Find(text[:min(len(text), longest)])
+	var decoded string
+	if escape == nil || json.Unmarshal([]byte(`"`+string(escape)+`"`), &decoded) != nil {
+		return 0, 0
+	}
+	r, _ = utf8.DecodeRuneInString(decoded)
+	return r, len(escape)
+}
+
+// isVisible reports whether a character can be shown in a JSON string without hiding or faking anything.
+func isVisible(r rune) bool {
+	const blankBraille = '\u2800'
+	return unicode.IsPrint(r) && r != '"' && r != '\\' && r != utf8.RuneError && r != blankBraille &&
+		!unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
 }
 
 func (p *jsonPrinter) printOutsideText(c byte) {

@@ -2,11 +2,8 @@ package dashboard
 
 import (
 	"context"
-	"fmt"
 	"reflect"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo"
@@ -167,40 +164,4 @@ func isNewer(a, b *rheo.Event) bool {
 		return a.Sequence > b.Sequence
 	}
 	return a.Timestamp.After(b.Timestamp)
-}
-
-// continueBefore returns the sequence at which the next older page starts in each partition.
-func (n *newest) continueBefore() []int64 {
-	before := slices.Clone(n.last)
-	for i := range n.shown() {
-		e := &n.rows[i]
-		before[e.Partition] = min(before[e.Partition], e.Sequence-1)
-	}
-	return before
-}
-
-func formatSequences(sequences []int64) string {
-	words := make([]string, len(sequences))
-	for i, n := range sequences {
-		words[i] = strconv.FormatInt(n, 10)
-	}
-	return strings.Join(words, ".")
-}
-
-func parseSequences(text string, partitions int) ([]int64, error) {
-	if text == "" {
-		return nil, nil
-	}
-	words := strings.Split(text, ".")
-	sequences := make([]int64, len(words))
-	var err error
-	for i, word := range words {
-		if err == nil {
-			sequences[i], err = strconv.ParseInt(word, 10, 64)
-		}
-	}
-	if err != nil || len(words) != partitions {
-		return nil, fmt.Errorf("%w: the link does not belong to this stream", rheo.ErrInvalid)
-	}
-	return sequences, nil
 }

@@ -59,6 +59,7 @@ type view struct {
 	StoreError error
 	message    string // the result of the action that has led to this page
 	status     int    // the HTTP status of a page that has loaded, if it is not 200
+	redirect   string // a relative URL that shows the same page at less cost
 }
 
 func (d *Dashboard) newView(r *http.Request) *view {
@@ -128,6 +129,10 @@ func (v *view) render(ctx context.Context, p page, isUpdate bool) (html []byte, 
 
 func (v *view) writePage(w http.ResponseWriter, r *http.Request, p page) {
 	html, status := v.render(r.Context(), p, false)
+	if v.redirect != "" {
+		w.Header().Set("Location", v.redirect)
+		status = http.StatusSeeOther
+	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
 	_, _ = w.Write(html)

@@ -35,10 +35,10 @@ func TestPages(t *testing.T) {
 		b.pass(8 * time.Minute)
 		b.see("", "2 groups need attention", "keeps failing on 1 event", "card service is down",
 			"has 5 dead letters, 5 of them from the last 24 hours", "no address for …", "has no consumer", `<span class="n">5</span>`)
-		b.see("stream?stream=orders", "OrderPlaced", "customer-19", "rheo tail orders", "<dd>20</dd>")
+		b.see("stream?stream=orders", "OrderPlaced", "customer-19", "rheo query orders", "<dd>20</dd>")
 		b.see("stream?stream=orders&type=Other", "No event matches")
 		b.see("stream?stream=orders&field=payload.total&op=%3E%3D&value=19", "customer-19",
-			"rheo tail orders --where &#39;payload.total &gt;= 19&#39;")
+			"rheo query orders --where &#39;payload.total &gt;= 19&#39;")
 		b.see("group?stream=orders&group=billing", "card service is down", "Retry 1 now…", "Give up on 1…", "done up to event")
 		b.see("group?stream=orders&group=reports", "20</b> not reached")
 		b.see("dead-letters", "5 dead letters, 1 reason", "Try one first", "Redrive 5…", "Discard 5…")

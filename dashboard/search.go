@@ -2,10 +2,10 @@ package dashboard
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -55,18 +55,17 @@ func (s *search) IsEmpty() bool {
 		s.Error == "" && s.FailedSince == "" && s.FailedBefore == ""
 }
 
-// Rows returns the conditions plus an empty row, so that users can add a condition without JavaScript.
-func (s *search) Rows() []condition { return append(slices.Clone(s.Conditions), condition{Op: "="}) }
-
-func (*search) Operators() []string { return operators }
-
-func (s *search) query(stream string) url.Values {
-	q := url.Values{"stream": {stream}}
-	fields := map[string]string{
+// fields returns the text fields by their names in the URL.
+func (s *search) fields() map[string]string {
+	return map[string]string{
 		"type": s.Type, "key": s.Key, "since": s.Since, "before": s.Before,
 		"error": s.Error, "failed-since": s.FailedSince, "failed-before": s.FailedBefore,
 	}
-	for name, value := range fields {
+}
+
+func (s *search) query(stream string) url.Values {
+	q := url.Values{"stream": {stream}}
+	for name, value := range s.fields() {
 		if value != "" {
 			q.Set(name, value)
 		}
@@ -101,14 +100,11 @@ func (s *search) filter() (rheo.Filter, error) {
 		return f, err
 	}
 	for _, c := range s.Conditions {
-		if c.Field == "" { // ignoring the condition would select more than the user intended
-			return f, fmt.Errorf("%w: the value %q needs a field, such as payload.customer", rheo.ErrInvalid, c.Value)
-		}
-		value, err := c.parseValue()
+		parsed, _, err := c.parse()
 		if err != nil {
-			return f, fmt.Errorf("%w: %s %s: %w", rheo.ErrInvalid, c.Field, c.Op, err)
+			return f, err
 		}
-		f.Where = append(f.Where, rheo.Condition{Field: c.Field, Op: c.Op, Value: value})
+		f.Where = append(f.Where, parsed)
 	}
 	return f, nil
 }
@@ -129,41 +125,93 @@ func (s *search) withFixedTimes() search {
 	fixed.Conditions = slices.Clone(s.Conditions)
 	for i := range fixed.Conditions {
 		if c := &fixed.Conditions[i]; c.Field == "timestamp" {
-			fix(&c.Value)
+			words := c.splitValue()
+			for j := range words {
+				fix(&words[j])
+			}
+			c.Value = strings.Join(words, ",")
 		}
 	}
 	return fixed
 }
 
-// parseValue converts the value to the field's type. For a payload field, input that is a JSON scalar is decoded, so
-// that 5 is a number and "5" is a string.
+// parse converts the condition for a filter. If that fails, wrong is the name of the input with the mistake.
+func (c *condition) parse() (parsed rheo.Condition, wrong string, err error) {
+	if c.Field == "" { // ignoring the condition would select more than the user intended
+		return parsed, "field", fmt.Errorf("%w: the value %q needs a field, such as payload.customer", rheo.ErrInvalid, c.Value)
+	}
+	if err := checkCondition(rheo.Condition{Field: c.Field, Op: "exists"}); err != nil {
+		return parsed, "field", err
+	}
+	if !slices.Contains(operators, c.Op) {
+		return parsed, "op", fmt.Errorf("%w: %q is not a comparison; choose one from the list", rheo.ErrInvalid, c.Op)
+	}
+	parsed = rheo.Condition{Field: c.Field, Op: c.Op}
+	parsed.Value, err = c.parseValue()
+	if err == nil {
+		err = checkCondition(parsed)
+	}
+	if err != nil {
+		return parsed, "value", err
+	}
+	return parsed, "", nil
+}
+
+// splitValue returns the items of the list that follows "in", or else the whole value.
+func (c *condition) splitValue() []string {
+	if c.Op != "in" {
+		return []string{c.Value}
+	}
+	words := strings.Split(c.Value, ",")
+	for i := range words {
+		words[i] = strings.TrimSpace(words[i])
+	}
+	return words
+}
+
 func (c *condition) parseValue() (any, error) {
 	if c.Op == "exists" {
 		return nil, nil
 	}
-	isText := c.Field == "id" || c.Field == "key" || c.Field == "type" || strings.HasPrefix(c.Field, "metadata.")
+	var values []any
+	for _, word := range c.splitValue() {
+		value, err := parseFieldValue(c.Field, word)
+		if err != nil {
+			return nil, err
+		}
+		values = append(values, value)
+	}
 	if c.Op == "in" {
-		var list []any
-		for word := range strings.SplitSeq(c.Value, ",") {
-			list = append(list, parseWord(strings.TrimSpace(word), isText))
-		}
-		return list, nil
+		return values, nil
 	}
-	if c.Field == "timestamp" {
-		t, err := parseTime(c.Value)
+	return values[0], nil
+}
+
+// parseFieldValue converts a value to the field's type. For a payload field, input that is a JSON scalar is decoded, so
+// that 5 is a number and "5" is a string.
+func parseFieldValue(field, word string) (any, error) {
+	switch field {
+	case "timestamp":
+		t, err := parseTime(word)
 		if err == nil && t.IsZero() {
-			err = errors.New("needs a time")
+			err = fmt.Errorf("%w: timestamp needs a time, such as 09:30 or 24h", rheo.ErrInvalid)
 		}
-		return t, err
+		return t.UTC(), err
+	case "partition", "sequence":
+		n, err := strconv.ParseInt(strings.ReplaceAll(strings.TrimSpace(word), ",", ""), 10, 64) // the pages print 4,320
+		if err != nil {
+			return nil, fmt.Errorf("%w: %s needs a whole number, not %q", rheo.ErrInvalid, field, word)
+		}
+		return n, nil
 	}
-	return parseWord(c.Value, isText), nil
+	return parseWord(word, !isPayloadField(field)), nil
 }
 
 func parseWord(word string, isText bool) any {
 	d := json.NewDecoder(strings.NewReader(word))
 	d.UseNumber()
 	var value any
-	if err := d.Decode(&value); err != nil || d.More() {
+	if !json.Valid([]byte(word)) || d.Decode(&value) != nil {
 		return word
 	}
 	switch value.(type) {
@@ -184,9 +232,15 @@ func parseTime(text string) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
 	}
+	if t, ok := parseShownTime(text, time.Now()); ok {
+		return t, nil
+	}
 	t, err := times.Reader{Zone: time.Local}.ParseNear(text, time.Now(), false) // the pages show local times
 	if err != nil {
 		return time.Time{}, fmt.Errorf("%w: %w", rheo.ErrInvalid, err)
+	}
+	if t.IsZero() { // a filter would ignore it
+		return t, fmt.Errorf("%w: %q is too early; enter a later time", rheo.ErrInvalid, text)
 	}
 	return t, nil
 }
@@ -201,7 +255,7 @@ func (s *search) flags() []string {
 	for _, f := range [][2]string{{"--since", s.Since}, {"--before", s.Before}, {"--failed-since", s.FailedSince}, {"--failed-before", s.FailedBefore}} {
 		if t, err := parseTime(f[1]); err == nil && !t.IsZero() {
 			text := f[1]
-			if _, err := times.ParseDuration(text); err != nil {
+			if _, err := times.ParseDuration(text); err != nil || strings.Contains(text, ":") { // 20:36:20 is no duration here
 				text = t.UTC().Format(time.RFC3339Nano)
 			}
 			flags = append(flags, f[0], text)
@@ -217,11 +271,11 @@ func (s *search) flags() []string {
 func (c *condition) String() string {
 	field := strings.NewReplacer(" ", `\ `, "=", `\=`, "!", `\!`, "<", `\<`, ">", `\>`).Replace(c.Field)
 	value, err := c.parseValue()
-	switch {
-	case c.Op == "exists" || err != nil:
+	if c.Op == "exists" || err != nil {
 		return field + " " + c.Op
-	case c.Field == "timestamp" && c.Op != "in":
-		return field + " " + c.Op + " " + value.(time.Time).UTC().Format(time.RFC3339Nano)
+	}
+	if t, ok := value.(time.Time); ok {
+		return field + " " + c.Op + " " + t.Format(time.RFC3339Nano)
 	}
 	return field + " " + c.Op + " " + string(rheo.JSON(value))
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -14,23 +15,27 @@ import (
 )
 
 type streamPage struct {
-	Title     string
-	Info      rheo.StreamInfo
-	Scheduled scheduleInfo
-	Keeps     string // describes the retention policy
-	Changed   string // describes the last change to the settings
-	Advice    string // what to do about the group that is blocking retention
-	Warning   string
-	Search    search
-	Columns   []string // the chosen fields
-	Rows      []eventRow
-	Older     string // the URL of the next older page, or ""
-	IsOld     bool   // the user has paged back from the newest events
-	Fields    []string
-	Event     *eventView
-	Tables    []groupTable // always has exactly one element
-	Parts     []partitionShare
-	Command   string
+	Title        string
+	Info         rheo.StreamInfo
+	Scheduled    scheduleInfo
+	Keeps        string // describes the retention policy
+	Changed      string // describes the last change to the settings
+	Advice       string // what to do about the group that is blocking retention
+	Warning      string
+	Search       search
+	Columns      []string // the chosen fields
+	ColumnsField formField
+	Rows         []eventRow
+	Hints        []hint // why nothing matches
+	Place        listPlace
+	// Newest, Newer and Older are the URLs of other pages of the list, or "".
+	Newest, Newer, Older string
+	Replays              []link // one per group
+	Fields               []string
+	Event                *eventView
+	Tables               []groupTable // always has exactly one element
+	Parts                []partitionShare
+	Command              string
 	// KeptCommand runs the same search on the retained copies of trimmed events.
 	KeptCommand string
 }
@@ -64,30 +69,60 @@ func (v *view) loadStream(ctx context.Context) (any, error) {
 	if page.Scheduled, err = v.readScheduleInfo(ctx, name); err != nil {
 		return nil, err
 	}
-	if page.Columns, err = parseColumns(v.Query.Get("columns")); err != nil {
+	page.Search.Error = "" // only dead letters have one
+	page.ColumnsField = formField{Name: "columns", Label: "Show fields", Placeholder: "total, city", Value: v.Query.Get("columns"), List: "fields"}
+	page.Columns, err = parseColumns(page.ColumnsField.Value)
+	page.ColumnsField.Mistake = explainMistake(err)
+	if !page.IsValid() {
+		v.status = http.StatusBadRequest
+		return page, nil
+	}
+	if err := v.listEvents(ctx, page); err != nil {
 		return nil, err
 	}
-	before, err := parseSequences(v.Query.Get("until"), len(s.Last))
-	if err != nil {
-		return nil, err
-	}
-	page.IsOld = before != nil
-	page.Command = v.searchCommand(page)
 	if !v.searchesShownPayload(&page.Search) {
 		page.KeptCommand = v.Command("query", []string{name}, append(page.Search.flags(), "--kept")...)
+		if !page.Search.IsEmpty() && len(page.Rows) > 0 {
+			for i := range s.Groups {
+				page.Replays = append(page.Replays, linkReplay(s.Groups[i].Name, page.Search.query(name)))
+			}
+		}
 	}
-	found, err := v.findNewest(ctx, &page.Info, &page.Search, page.Columns, before)
+	return page, v.openEvent(ctx, page)
+}
+
+func (p *streamPage) IsValid() bool { return p.Search.IsValid() && p.ColumnsField.Mistake == "" }
+
+// linkReplay links to the page that replays the events that q selects.
+func linkReplay(group string, q url.Values) link {
+	q.Set("group", group)
+	return link{group, "replay?" + q.Encode()}
+}
+
+func (v *view) listEvents(ctx context.Context, page *streamPage) (err error) {
+	page.Place, err = v.findPlace(ctx, page)
 	if err != nil {
-		return nil, err
+		return err
+	}
+	found, err := v.findNewest(ctx, &page.Info, &page.Search, page.Columns, page.Place.until)
+	if err != nil {
+		return err
 	}
 	page.Rows = found.shown()
 	page.Fields = found.fields()
 	if found.hasMore() {
-		q := page.query()
-		q.Set("until", formatSequences(found.continueBefore()))
-		page.Older = "stream?" + q.Encode()
+		page.Older = page.urlOf(page.Place.older(&found))
 	}
-	return page, v.openEvent(ctx, page)
+	if page.Place.Number > 1 {
+		page.Newer = page.urlOf(page.Place.newer())
+	}
+	if page.Place.IsOld() {
+		page.Newest = page.urlOf(listPlace{})
+	} else if len(page.Rows) == 0 {
+		page.Hints = v.explainNoMatch(ctx, page)
+	}
+	page.Command = v.searchCommand(page)
+	return nil
 }
 
 // openEvent adds the event that the URL names. If that event has been erased or trimmed, the list stays.
@@ -109,16 +144,30 @@ func (v *view) openEvent(ctx context.Context, page *streamPage) error {
 	return err
 }
 
-// searchCommand returns a command that shows the same events, or "" if no command can.
+// searchCommand returns a command that prints exactly the page's rows, or "" if no command can.
 func (v *view) searchCommand(page *streamPage) string {
-	name := "tail"
-	if page.IsOld || page.Search.Before != "" {
-		name = "query"
-	}
-	if v.searchesShownPayload(&page.Search) {
+	rows := page.Rows
+	flags := page.Search.flags()
+	switch {
+	case v.searchesShownPayload(&page.Search), len(rows) == 0 && page.Place.IsOld():
 		return ""
+	case page.Older == "" && !page.Place.IsOld(): // the page has all matches
+	case slices.ContainsFunc(rows, func(e eventRow) bool { return e.Partition != rows[0].Partition }):
+		flags = nil
+		for i := range rows {
+			flags = append(flags, "--id", rows[i].ID)
+		}
+	default:
+		if len(page.Info.Last) > 1 {
+			flags = append(flags, "--where", fmt.Sprint("partition = ", rows[0].Partition))
+		}
+		flags = append(flags, "--where", fmt.Sprint("sequence >= ", rows[len(rows)-1].Sequence), "--where", fmt.Sprint("sequence <= ", rows[0].Sequence))
 	}
-	return v.Command(name, []string{page.Title}, page.Search.flags()...)
+	return v.Command("query", []string{page.Title}, flags...)
+}
+
+func (p *streamPage) urlOf(place listPlace) string {
+	return "stream?" + place.addTo(p.query()).Encode()
 }
 
 func (p *streamPage) query() url.Values {
@@ -140,7 +189,7 @@ func (p *streamPage) OverdueWidth() float64 {
 
 // URL returns the URL of the current page with e selected.
 func (p *streamPage) URL(e *rheo.Event) string {
-	q := p.query()
+	q := p.Place.addTo(p.query())
 	q.Set("event", positionOf(e).String())
 	return "stream?" + q.Encode() + "#event"
 }

@@ -121,6 +121,7 @@ async function ask(url) {
   const page = parse(await answer.text());
   dialog.replaceChildren(...page.getElementById("main").childNodes);
   dialog.setAttribute("aria-label", dialog.querySelector("h1").textContent);
+  if (!dialog.querySelector("[data-cancel]")) dialog.insertAdjacentHTML("beforeend", '<div class="acts"><button data-cancel>Close</button></div>');
   dialog.showModal();
 }
 
@@ -139,7 +140,19 @@ function showSelection(form) {
   for (const button of form.querySelectorAll("button")) button.disabled = selected === 0;
 }
 
+// Opening a row loads the list again, so we hand the ticks to that page.
+function keepTicks(form) {
+  const boxes = [...form.querySelectorAll("tbody input")], saved = JSON.parse(sessionStorage.getItem("rheo-ticks"));
+  sessionStorage.removeItem("rheo-ticks");
+  if (saved?.url === location.href) for (const box of boxes) box.checked = saved.ticks.includes(box.value);
+  form.addEventListener("click", ({ target }) => {
+    const link = target.closest("tbody a"), ticks = boxes.filter(box => box.checked).map(box => box.value);
+    if (link) sessionStorage.setItem("rheo-ticks", JSON.stringify({ url: link.href, ticks }));
+  });
+}
+
 for (const form of document.querySelectorAll("[data-ask]")) {
+  try { keepTicks(form); } catch { /* the browser forbids storage */ }
   addEventListener("pageshow", () => showSelection(form));
   form.addEventListener("change", ({ target }) => {
     if ("all" in target.dataset) for (const box of form.querySelectorAll("tbody input")) box.checked = target.checked;
@@ -148,7 +161,13 @@ for (const form of document.querySelectorAll("[data-ask]")) {
 }
 
 // A second request would do nothing, but its answer would replace that of the first.
-addEventListener("click", event => { if (event.detail > 1 && event.target.closest("[data-once]")) event.preventDefault(); });
+let sentForms = new WeakSet();
+addEventListener("pageshow", () => { sentForms = new WeakSet(); });
+addEventListener("submit", event => {
+  if (!event.target.querySelector("[data-once]")) return;
+  if (sentForms.has(event.target)) event.preventDefault();
+  sentForms.add(event.target);
+});
 
 addEventListener("click", event => {
   const element = event.target.closest("[data-copy], [data-dialog], [data-cancel]");

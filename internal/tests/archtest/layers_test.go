@@ -165,7 +165,7 @@ func importFault(e importEdge, modules []string) string {
 		return "no store imports another"
 	case e.Test:
 		return ""
-	case from == command && slices.Contains([]string{"internal/wording", "internal/redriveplan", "internal/backlog", "internal/times"}, to):
+	case from == command && slices.Contains([]string{"internal/wording", "internal/redriveplan", "internal/backlog", "internal/times", "internal/respell"}, to):
 		return "" // its go.mod fixes the root's version
 	case from == store && (to == "internal/timing" || to == "internal/dberr"): // helpers that each store would otherwise copy
 		return ""

@@ -116,7 +116,7 @@ func TestUpdates(t *testing.T) {
 	appendOrder(3)
 	b.see("cus_8803")
 	b.do(chromedp.KeyEvent("02" + kb.Enter)) // the field still has its text and the focus
-	b.see("rheo tail orders --key cus_8802")
+	b.see("rheo query orders --key cus_8802")
 }
 
 // TestKeyboard resumes and pauses a group without a mouse, with and without JavaScript.

@@ -2,12 +2,12 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/respell"
 )
 
 // An empty result looks the same whether no event matches or the filter has a mistake, so this file tries the common
@@ -35,8 +35,8 @@ func countSome(ctx context.Context, streams []*rheo.Stream, filter rheo.Filter) 
 	return countOf(n, "event") + " have"
 }
 
-// explainNoMatch tells the user if a filter matched nothing because of stray quotes, a mix-up of strings and numbers,
-// or a path that no event has.
+// explainNoMatch tells the user if a filter matched nothing because of stray quotes or spaces, a mix-up of strings and
+// numbers, or a path that no event has.
 func (a *app) explainNoMatch(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) {
 	a.explainNoMatchIn(ctx, []*rheo.Stream{stream}, filter)
 }
@@ -50,10 +50,9 @@ func (a *app) explainNoMatchIn(ctx context.Context, streams []*rheo.Stream, filt
 		}
 	}
 	for _, c := range conditions {
-		other, description := respellCondition(c)
-		if description != "" {
-			if count := countSome(ctx, streams, rheo.Filter{Where: []rheo.Condition{other}}); count != "" {
-				a.printNote("%s %s", count, description)
+		if guess, ok := respell.Condition(c); ok {
+			if count := countSome(ctx, streams, rheo.Filter{Where: []rheo.Condition{guess.Condition}}); count != "" {
+				a.printNote("%s %s", count, describeGuess(&guess))
 				continue
 			}
 		}
@@ -64,59 +63,13 @@ func (a *app) explainNoMatchIn(ctx context.Context, streams []*rheo.Stream, filt
 	}
 }
 
-// respellCondition returns the condition that the user may have meant, and a description to print after "3 events
-// have". The description is empty if there is no likely alternative.
-func respellCondition(c rheo.Condition) (other rheo.Condition, description string) {
-	other = c
-	inPayload := strings.HasPrefix(c.Field, "payload")
-	_, isNumber := c.Value.(json.Number)
-	switch {
-	case c.Op == "exists" || c.Op == "!=":
-		return c, ""
-	case c.Op == "in":
-		values, _ := c.Value.([]any)
-		others := make([]any, len(values))
-		for i := range values {
-			others[i] = respellValue(values[i], inPayload)
-		}
-		other.Value = others
-		if slices.Equal(values, others) {
-			return c, ""
-		}
-	case c.Op != "=" && isNumber && inPayload:
-		other.Op = ">="
-		other.Value = ""
-		return other, fmt.Sprintf("text at %s, and a number is compared only with numbers.", c.Field)
-	default:
-		other.Value = respellValue(c.Value, inPayload)
-		if other.Value == c.Value {
-			return c, ""
-		}
+// describeGuess returns the text to print after "3 events have".
+func describeGuess(guess *respell.Guess) string {
+	if !guess.IsReplacement {
+		return guess.Finding
 	}
-	value := string(rheo.JSON(other.Value))
-	kind := "the value"
-	if _, isText := other.Value.(string); isText {
-		kind = "the text"
-	}
-	return other, fmt.Sprintf("%s %s at %s. To select it, write\n  --where %s", kind, value, c.Field, quoteWord(c.Field+" "+c.Op+" "+value))
-}
-
-// respellValue strips stray quotes from a string. For payload fields, it also converts between numbers and strings.
-func respellValue(value any, inPayload bool) any {
-	text, isText := value.(string)
-	if bare := strings.Trim(text, "\"'`“”„‘’«»"); bare != text && bare != "" {
-		return bare
-	}
-	if !inPayload {
-		return value
-	}
-	if !isText {
-		return string(rheo.JSON(value))
-	}
-	if decoded, ok := decodeJSON([]byte(text)); ok && !strings.ContainsAny(text, "[{") {
-		return decoded
-	}
-	return value
+	condition := guess.Field + " " + guess.Op + " " + string(rheo.JSON(guess.Value))
+	return guess.Finding + " To select it, write\n  --where " + quoteWord(condition)
 }
 
 // checkWherePath returns an error if the streams have events, but none contains the condition's payload path.
