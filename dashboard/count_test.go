@@ -81,7 +81,10 @@ func TestFormIsRefusedAfterAChange(t *testing.T) {
 		{"resume?", "incident", func(b *testbed, g *rheo.Group) error { return g.Pause(b.Context(), "incident", time.Time{}) }},
 		{"pause?", "incident", func(b *testbed, g *rheo.Group) error { return g.Pause(b.Context(), "incident", time.Time{}) }},
 		{"resume-key?key=a", "fraud", func(b *testbed, g *rheo.Group) error { return g.PauseKey(b.Context(), "a", "fraud", time.Time{}) }},
-		{"replay?since=1h", "filter or ordering", func(b *testbed, g *rheo.Group) error { return g.SetOrdering(b.Context(), rheo.OrderingKey) }},
+		{"replay?since=1h", "filter or ordering", func(b *testbed, g *rheo.Group) error {
+			_, err := g.Stream().EnsureGroup(b.Context(), "billing", &rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"OrderPlaced"}}})
+			return err
+		}},
 	} {
 		t.Run(c.action+" "+c.want, func(t *testing.T) {
 			withDashboard(t, func(b *testbed) {

@@ -47,13 +47,14 @@ var layers = map[string]layer{
 	"store/mongostore":  store,
 	"store/redisstore":  store,
 
-	"internal":                 internal,
-	"internal/tests/crashload": harness,
-	"internal/tests/cutoff":    harness,
-	"internal/storeparts":      kit, // the stores' modules import it
-	"internal/storequery":      kit,
-	"internal/storeconfig":     kit,
-	"internal/sqlschema":       kit, // likewise
+	"internal":                   internal,
+	"internal/tests/crashload":   harness,
+	"internal/tests/actioncases": harness,
+	"internal/tests/cutoff":      harness,
+	"internal/storeparts":        kit, // the stores' modules import it
+	"internal/storequery":        kit,
+	"internal/storeconfig":       kit,
+	"internal/sqlschema":         kit, // likewise
 
 	"internal/tests/simulation": harness,
 	"internal/tests/tier":       marks,

@@ -4,16 +4,13 @@ package cli
 
 import (
 	"html"
-	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/dashboard"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
@@ -53,24 +50,21 @@ func TestDashboardRemedies(t *testing.T) {
 // visitor is an operator who uses the dashboard.
 type visitor struct{ *shop }
 
-// send returns the page that a request ends at. Each request gets a new dashboard, so that no test waits for a cache to expire.
+// send returns the page that a request ends at.
 func (v *visitor) send(method, path, form string) string {
 	v.t.Helper()
-	d := dashboard.New(v.newClient("dashboard"), &dashboard.Options{
-		User: func(*http.Request) string { return "nadia" }, Logger: slog.New(slog.DiscardHandler),
-	})
-	defer d.Close()
-	r := httptest.NewRequestWithContext(v.t.Context(), method, "http://localhost/"+path, strings.NewReader(form))
-	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	w := httptest.NewRecorder()
-	d.ServeHTTP(w, r)
-	if w.Code == http.StatusSeeOther {
-		return v.send(http.MethodGet, w.Header().Get("Location"), "")
+	status, page := visitDashboard(v.t, v.newClient("dashboard"), method, path, form)
+	if status != http.StatusOK {
+		v.t.Fatalf("%s %s: status %d\n%s", method, path, status, page)
 	}
-	if w.Code != http.StatusOK {
-		v.t.Fatalf("%s %s: status %d\n%s", method, path, w.Code, w.Body)
-	}
-	return w.Body.String()
+	return page
+}
+
+// submit sends a confirmation's form.
+func (v *visitor) submit(page, typed string) string {
+	v.t.Helper()
+	action, form := readPostForm(v.t, page, typed)
+	return v.send(http.MethodPost, action, form)
 }
 
 // find waits until a page has a link or a form whose URL matches the pattern, and returns the URL.
@@ -91,7 +85,8 @@ func (v *visitor) find(path, pattern string) (url string) {
 func (v *visitor) click(path, action, form string) string {
 	v.t.Helper()
 	confirmation := v.find(path, `confirm\?action=`+action+`&`)
-	return v.send(http.MethodPost, v.find(confirmation, action+`\?`), form)
+	v.find(confirmation, action+`\?`)
+	return v.submit(v.send(http.MethodGet, confirmation, ""), form)
 }
 
 func clickRetryNow(v *visitor) {
@@ -145,8 +140,8 @@ func clickDiscardAndReplay(v *visitor) {
 	v.fixHandler()
 	contains(v.t, v.click(lettersPage, "discard", ""), "4 dead letters discarded.")
 	v.awaitDeadLetters(0)
-	replay := v.find("replay?stream=orders&group=billing&key="+acme, `replay\?`)
-	contains(v.t, v.send(http.MethodPost, replay, ""), "4 events will be delivered again.")
+	replay := v.send(http.MethodGet, "replay?stream=orders&group=billing&key="+acme, "")
+	contains(v.t, v.submit(replay, ""), "4 events will be delivered again.")
 	v.awaitHandled(dead...)
 }
 
@@ -156,9 +151,9 @@ func clickPauseAndResume(v *visitor) {
 	contains(v.t, v.click(billingPage, "pause", "why=wrong+tax+rate&for=1h"), "You have paused the group.", "wrong tax rate")
 	v.restart()
 	waiting := v.add("waiting", 5, acme, placed)
-	resume := v.find(v.find(billingPage, `confirm\?action=resume&`), `resume\?`)
+	resume := v.send(http.MethodGet, v.find(billingPage, `confirm\?action=resume&`), "")
 	v.checkOrder("waiting")
-	v.send(http.MethodPost, resume, "")
+	v.submit(resume, "")
 	v.awaitHandled(waiting...)
 }
 
