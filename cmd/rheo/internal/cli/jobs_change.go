@@ -49,6 +49,7 @@ type jobAction struct {
 	name    string
 	plan    func(*jobs.Admin, context.Context, jobs.Filter) (*jobs.Plan, error)
 	targets string // the jobs that it applies to
+	since   string // what --as-of leaves out: the jobs that have done this since
 	// warning and result are format strings that take a count such as "3 jobs".
 	warning, result string
 	field           string // the JSON field for the number of changed jobs
@@ -58,7 +59,7 @@ type jobAction struct {
 
 func (a *app) newJobsRetryCommand() *cobra.Command {
 	cmd := a.newJobChangeCommand("Run finished jobs again", &jobAction{
-		name: "retry", plan: (*jobs.Admin).PlanRetry, targets: "finished",
+		name: "retry", plan: (*jobs.Admin).PlanRetry, targets: "finished", since: "changed",
 		warning: "this runs %s again", result: "queued %s to run again", field: "retried",
 		whyNot: func(r *jobs.Record) string {
 			switch {
@@ -78,7 +79,7 @@ func (a *app) newJobsRetryCommand() *cobra.Command {
 
 func (a *app) newJobsCancelCommand() *cobra.Command {
 	cmd := a.newJobChangeCommand("Cancel unfinished jobs", &jobAction{
-		name: "cancel", plan: (*jobs.Admin).PlanCancel, targets: "unfinished",
+		name: "cancel", plan: (*jobs.Admin).PlanCancel, targets: "unfinished", since: "been added",
 		warning: "this cancels %s", result: "cancelled %s", field: "cancelled",
 		whyNot: func(r *jobs.Record) string {
 			switch {
@@ -126,6 +127,7 @@ func (a *app) newJobChangeCommand(short string, action *jobAction) *cobra.Comman
 		})
 	})
 	a.addJobFilter(cmd, &j.filter)
+	cmd.Flags().Var(newNonZeroTimeFlag(&j.filter.AsOf), "as-of", "leave out the jobs that have "+action.since+" since this time")
 	addConfirm(cmd, &j.confirmed)
 	return a.refuseEmptyFlags(cmd)
 }
