@@ -146,22 +146,16 @@ func (v *view) openEvent(ctx context.Context, page *streamPage) error {
 
 // searchCommand returns a command that prints exactly the page's rows, or "" if no command can.
 func (v *view) searchCommand(page *streamPage) string {
-	rows := page.Rows
-	flags := page.Search.flags()
-	switch {
-	case v.searchesShownPayload(&page.Search), len(rows) == 0 && page.Place.IsOld():
+	if v.searchesShownPayload(&page.Search) || len(page.Rows) == 0 && page.Place.IsOld() {
 		return ""
-	case page.Older == "" && !page.Place.IsOld(): // the page has all matches
-	case slices.ContainsFunc(rows, func(e eventRow) bool { return e.Partition != rows[0].Partition }):
-		flags = nil
-		for i := range rows {
-			flags = append(flags, "--id", rows[i].ID)
+	}
+	flags := page.Search.flags()
+	if page.Older != "" || page.Place.IsOld() { // the search has more matches
+		positions := make([]position, len(page.Rows))
+		for i := range page.Rows {
+			positions[i] = positionOf(&page.Rows[i].Event)
 		}
-	default:
-		if len(page.Info.Last) > 1 {
-			flags = append(flags, "--where", fmt.Sprint("partition = ", rows[0].Partition))
-		}
-		flags = append(flags, "--where", fmt.Sprint("sequence >= ", rows[len(rows)-1].Sequence), "--where", fmt.Sprint("sequence <= ", rows[0].Sequence))
+		flags = append(flags, "--sequence", strings.Join(formatRanges(positions), ","))
 	}
 	return v.Command("query", []string{page.Title}, flags...)
 }

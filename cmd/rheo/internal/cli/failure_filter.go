@@ -2,11 +2,8 @@ package cli
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -15,55 +12,18 @@ import (
 )
 
 // This file has the flags that dead letters and pending events have in common. --reason is for people who type a few
-// words of an error. The other two are for commands that must select exactly what a list has shown: "connection refused"
-// is also a part of "tax service: connection refused", and an ID can occur in several partitions.
+// words of an error. The other two are for commands that must select exactly what a list has shown, given that
+// "connection refused" is also a part of "tax service: connection refused".
 
 type failureFilter struct {
 	reason, exactReason string
 	sequences           []sequenceRange
 }
 
-type sequenceRange struct {
-	partition   int
-	first, last int64
-}
-
 func (f *failureFilter) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.reason, "reason", "", "events whose reason contains this `TEXT`; … stands for anything")
 	cmd.Flags().StringVar(&f.exactReason, "exact-reason", "", "events whose whole reason is this `TEXT`; … stands for a word with a digit, or for text in quotes")
-	cmd.Flags().Var(textFlag{"LIST", f.addSequences}, "sequence", "events at these partitions and sequences, such as 0:17,2:5-9")
-}
-
-func (f *failureFilter) addSequences(list string) error {
-	for word := range strings.SplitSeq(list, ",") {
-		r, err := parseSequenceRange(strings.TrimSpace(word))
-		if err != nil {
-			return errors.New("must be a partition and a sequence, such as 0:17, or a list such as 0:17,2:5-9")
-		}
-		f.sequences = append(f.sequences, r)
-	}
-	return nil
-}
-
-func parseSequenceRange(word string) (r sequenceRange, err error) {
-	partition, sequences, _ := strings.Cut(word, ":")
-	first, last, isRange := strings.Cut(sequences, "-")
-	if !isRange {
-		last = first
-	}
-	if r.partition, err = strconv.Atoi(partition); err != nil {
-		return r, err
-	}
-	if r.first, err = strconv.ParseInt(first, 10, 64); err != nil {
-		return r, err
-	}
-	if r.last, err = strconv.ParseInt(last, 10, 64); err != nil {
-		return r, err
-	}
-	if r.partition < 0 || r.last < r.first {
-		return r, strconv.ErrRange
-	}
-	return r, nil
+	addSequences(cmd, &f.sequences)
 }
 
 func (f *failureFilter) isEmpty() bool {

@@ -55,6 +55,17 @@ func TestExactSelections(t *testing.T) {
 	}
 }
 
+func TestQueryBySequence(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.failWithKeys("a", "a", "b", "a", "a")
+	var ids []string
+	for _, e := range events(t, s.ok("query", "n", "--key", "a", "--sequence", "0:3-4,0:2-4,7:1,0:2", "--json")) {
+		ids = append(ids, e.ID)
+	}
+	expect(t, "events", ids, "e-2", "e-4")
+}
+
 func TestBadExactSelections(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)

@@ -14,12 +14,17 @@ func (a *app) newQueryCommand() *cobra.Command {
 	var filter rheo.Filter
 	var options rheo.QueryOptions
 	var onlyKept bool
+	var ranges []sequenceRange
 	cmd := a.newCommand("query STREAM [flags]", "Find events", cobra.ExactArgs(1),
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {
 				if onlyKept {
 					events := joinEvents(options.Limit, c.Stream(args[0]).KeptEvents(ctx, filter))
 					return printEvents(a, events, 0, "kept events", (*eventPrinter).printEvent)
+				}
+				if len(ranges) > 0 {
+					events := queryRanges(ctx, c.Stream(args[0]), filter, ranges, options.Limit)
+					return printEvents(a, events, 0, "events", (*eventPrinter).printEvent)
 				}
 				return a.queryEvents(ctx, c.Stream(args[0]), filter, &options)
 			})
@@ -33,8 +38,9 @@ func (a *app) newQueryCommand() *cobra.Command {
 	cmd.Flags().BoolVar(&options.Descending, "descending", false, "print the last events first")
 	addInt(cmd, &options.Limit, "limit", 0, 1, math.MaxInt, "print at most this many events")
 	cmd.Flags().BoolVar(&onlyKept, "kept", false, "print only the old events that are retained outside the log for a group")
-	cmd.MarkFlagsMutuallyExclusive("kept", "by-time")
-	cmd.MarkFlagsMutuallyExclusive("kept", "descending")
+	addSequences(cmd, &ranges)
+	cmd.MarkFlagsMutuallyExclusive("kept", "sequence", "by-time")
+	cmd.MarkFlagsMutuallyExclusive("kept", "sequence", "descending")
 	return cmd
 }
 
