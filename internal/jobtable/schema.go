@@ -112,14 +112,17 @@ func (t *Table) Ensure(ctx context.Context) error {
 // table half done: PostgreSQL and SQLite run the script as one transaction, and on MySQL it has one statement per table.
 func (t *Table) runScript(ctx context.Context, parts []string) error {
 	var statements []Statement
-	if t.dialect == Postgres {
-		statements = append(statements, t.newStatement("lock_schema"))
-	}
 	script := strings.TrimSpace(comment.ReplaceAllString(render(t.names, parts), ""))
 	for text := range strings.SplitSeq(strings.TrimSuffix(script, ";"), ";") {
 		statements = append(statements, Statement{Text: strings.TrimSpace(text)})
 	}
 	scriptErr := t.pool.RunTx(ctx, func(ctx context.Context, tx Tx) error {
+		if t.dialect == Postgres {
+			isDone, err := t.awaitTurn(ctx, tx)
+			if isDone || err != nil {
+				return err
+			}
+		}
 		return tx.Run(ctx, Writing, statements...)
 	})
 	err := t.probe(ctx, "probe")
@@ -127,4 +130,17 @@ func (t *Table) runScript(ctx context.Context, parts []string) error {
 		return scriptErr
 	}
 	return err
+}
+
+// awaitTurn waits for other processes' scripts on PostgreSQL, and reports whether one has brought the table up to date.
+// Running the script again would lock a table that is in use, and could deadlock with its users.
+func (t *Table) awaitTurn(ctx context.Context, tx Tx) (isDone bool, err error) {
+	if err := tx.Run(ctx, Writing, t.newStatement("lock_schema")); err != nil {
+		return false, err
+	}
+	err = t.WithSavepoint(ctx, tx, func() error {
+		_, err := readValues[int64](ctx, t, tx, "probe")
+		return err
+	})
+	return err == nil, nil // after any other trouble, the script fails too
 }

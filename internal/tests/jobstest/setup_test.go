@@ -15,6 +15,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	_ "github.com/lib/pq"
 	_ "github.com/mattn/go-sqlite3"
 
@@ -274,5 +276,44 @@ func TestPlainHandlerForInsertedJobWarns(t *testing.T) {
 		expect(b.t, hasWarned(), false)
 		b.insert(Import.New("alice", "args"), 0)
 		expect(b.t, hasWarned(), true)
+	})
+}
+
+// schemaRace calls a function before a process takes its turn to create the job table.
+type schemaRace struct {
+	statementLog
+	do func()
+}
+
+func (s *schemaRace) TraceQueryStart(ctx context.Context, conn *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
+	s.watch(data.SQL)
+	return s.statementLog.TraceQueryStart(ctx, conn, data)
+}
+
+func (s *schemaRace) TraceBatchStart(ctx context.Context, _ *pgx.Conn, data pgx.TraceBatchStartData) context.Context {
+	for _, query := range data.Batch.QueuedQueries {
+		s.watch(query.SQL)
+	}
+	return ctx
+}
+
+func (s *schemaRace) watch(statement string) {
+	if strings.Contains(statement, "8243950659837321843") {
+		s.do()
+	}
+}
+
+// Altering the table again would lock it against the first process's transactions, and could deadlock with them.
+func TestSecondProcessLeavesTheNewTableAlone(t *testing.T) {
+	onDatabases(t, []string{"postgres"}, func(b *testbed) {
+		ctx := b.t.Context()
+		b.exec("DROP TABLE rheo_jobs")
+		config, err := pgxpool.ParseConfig(b.url)
+		must(b.t, err)
+		race := &schemaRace{do: sync.OnceFunc(func() { b.openApp() })}
+		config.ConnConfig.Tracer = race
+		b.keep(openPgx(ctx, config, nil))
+		expect(b.t, race.count(`pg_advisory_xact_lock\(8243950659837321843`), 1)
+		expect(b.t, race.count(`TABLE (IF NOT EXISTS )?"rheo_jobs"`), 0)
 	})
 }
