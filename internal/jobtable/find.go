@@ -118,7 +118,7 @@ func (t *Table) FindSlots(ctx context.Context, stream *Stream, group string, eve
 			} else if r.StreamID == stream.ID && r.Group == group && r.isOf(e) {
 				slots[i] = Slot{ID: id, Row: r}
 				break
-			} else if r.Group == group && e.Metadata[PeriodicEntry] != "" && r.isInOtherClass(stream, e) {
+			} else if r.Group == group && r.isInOtherClass(stream, e) {
 				slots[i].IsDuplicate = true
 			}
 		}
@@ -166,10 +166,10 @@ func isOccurrence(id string) bool {
 	return false
 }
 
-// isInOtherClass reports whether a row that has the ID of the event's job belongs to another class of the same queue.
+// isInOtherClass reports whether a row that has the ID of the event's job is the same occurrence in another class of the queue.
 func (r *Row) isInOtherClass(stream *Stream, e *match.Event) bool {
 	isOfQueue := cmp.Or(r.queueID, r.StreamID) == cmp.Or(stream.QueueID, stream.ID)
-	isSameJob := r.Type == e.Type && (r.Key == e.Key || r.IsErased)
+	isSameJob := e.Metadata[PeriodicEntry] != "" && r.Type == e.Type && (r.Key == e.Key || r.IsErased)
 	return isOfQueue && r.StreamID != stream.ID && isSameJob
 }
 
@@ -194,7 +194,7 @@ func (r *Row) isAddedFor(rowless *Row) bool {
 	case r.Group != rowless.Group:
 		return false
 	case r.StreamID != rowless.StreamID:
-		return e.Metadata[PeriodicEntry] != "" && r.isInOtherClass(&Stream{ID: rowless.StreamID, QueueID: rowless.queueID}, &e)
+		return r.isInOtherClass(&Stream{ID: rowless.StreamID, QueueID: rowless.queueID}, &e)
 	case rowless.Sequence == 0: // it was scheduled
 		return r.Type == e.Type && r.Key == e.Key
 	}

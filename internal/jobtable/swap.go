@@ -44,7 +44,7 @@ func (w *Write) Bytes() int {
 	return bytes
 }
 
-// IsStart reports whether a worker is probably waiting for the write.
+// IsStart reports whether the write leaves its job running, as a start does.
 func (w *Write) IsStart() bool { return w.row.Status == Running }
 
 func (w *Write) chooseStatement(swap string) string {
