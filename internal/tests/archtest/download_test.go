@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/rheo-go/rheo/internal/tests/tier"
@@ -20,8 +21,10 @@ func TestDownloadSize(t *testing.T) {
 	t.Parallel()
 	root := repositoryRoot(t)
 	var otherModules []string
-	for _, m := range readModules(t, root)[1:] {
-		otherModules = append(otherModules, m.Dir)
+	for _, file := range listCommitted(t, root) {
+		if dir, isModule := strings.CutSuffix(file, "/go.mod"); isModule {
+			otherModules = append(otherModules, dir)
+		}
 	}
 	var packed bytes.Buffer
 	archive := zip.NewWriter(&packed)
