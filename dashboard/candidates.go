@@ -78,11 +78,11 @@ func isDelayed(e *rheo.PendingEvent) bool { return e.Consumer == "" && !e.Until.
 
 // listDelayedOfKey returns the key's events that are waiting for their next attempt, or for the end of a throttle.
 func (d *Dashboard) listDelayedOfKey(ctx context.Context, g *rheo.GroupInfo, s *selection) (foundLetters, error) {
-	throttle, err := findKeyLimit(ctx, d.group(s.groupID), s.Search.Key, rheo.LimitThrottle)
+	limit, err := findKeyLimit(ctx, d.group(s.groupID), s.Search.Key)
 	if err != nil {
 		return foundLetters{}, err
 	}
-	if throttle.Kind != "" {
+	if limit.Kind == rheo.LimitThrottle {
 		return d.listWaitingOfKey(ctx, g, s)
 	}
 	isRetryable := d.checkRetryable(g, nil)

@@ -60,13 +60,15 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 		Title: what + "?", Text: fmt.Sprintf(a.Explain, s.Group) + a.describePause(&g), Button: what, IsFinal: a.IsFinal,
 		URL: a.Name + "?" + s.query().Encode(), Fields: newFields(&g, positionsOf(chosen)), Back: s.returnURL(a),
 	}
+	listed := s
 	if found.isCut {
 		page.Text += " There may be more than these, so count again afterwards."
+		listed.Events = positionsOf(chosen) // flags would select the others too
 	}
+	page.Command = v.actionCommand(a.Name, listed, chosen)
 	if _, ok := keyActions[a.Name]; ok {
 		return page, v.explainKeyAction(ctx, page, a, &g, chosen)
 	}
-	page.Command = v.actionCommand(a.Name, s, chosen)
 	if a.Name == redrive && isOrdered(&g.Config) {
 		page.Ordering = g.Config.Ordering
 	}

@@ -79,11 +79,11 @@ func (v *view) offerPauseOfKey(id groupID) offer {
 	return o
 }
 
-// findKeyLimit returns the zero value if the key has no such limit.
-func findKeyLimit(ctx context.Context, group *rheo.Group, key string, kind rheo.LimitKind) (rheo.Limit, error) {
+// findKeyLimit returns the key's pause, or else its throttle, or else the zero value.
+func findKeyLimit(ctx context.Context, group *rheo.Group, key string) (rheo.Limit, error) {
 	limits, err := group.Limits(ctx, store.MaxBatch)
 	for _, limit := range limits {
-		if limit.Key == key && key != "" && limit.Kind == kind {
+		if limit.Key == key && key != "" && limit.Kind != rheo.LimitRate {
 			return limit, nil
 		}
 	}
@@ -101,7 +101,7 @@ func (v *view) confirmKeyPause(ctx context.Context, a action, g *rheo.GroupInfo)
 	if key == "" && a.Name != pauseKey {
 		return nil, fmt.Errorf("%w: no key is selected", rheo.ErrInvalid)
 	}
-	current, err := findKeyLimit(ctx, v.group(id), key, rheo.LimitPause)
+	current, err := findKeyLimit(ctx, v.group(id), key)
 	q := id.query()
 	title := a.Verb + " a key of " + id.Group + "?"
 	if key != "" {
@@ -154,7 +154,6 @@ func (v *view) askAboutSpaces(w http.ResponseWriter, r *http.Request) (hasAsked 
 func (v *view) explainKeyAction(ctx context.Context, page *confirmPage, a action, g *rheo.GroupInfo, chosen []failure) error {
 	key := v.Query.Get("key")
 	page.Title = fmt.Sprintf("%s %s of the key %s%s?", a.Verb, countOf(len(chosen), a.Thing), wording.QuoteKey(key), a.When)
-	page.Command = v.keyCommand(a, g, key)
 	if a.Name == giveUpKey {
 		healthy := 0
 		for i := range chosen {
@@ -172,9 +171,12 @@ func (v *view) explainKeyAction(ctx context.Context, page *confirmPage, a action
 		page.Button = "Retry the key now"
 		page.Text = "None of its events is waiting for a retry, so this only ends any throttle of the key."
 	}
-	current, err := findKeyLimit(ctx, v.group(v.groupID()), key, rheo.LimitPause)
+	current, err := findKeyLimit(ctx, v.group(v.groupID()), key)
 	if current.Kind == rheo.LimitPause {
 		page.Text += keyIsPaused
+	}
+	if current.Kind == rheo.LimitThrottle || len(chosen) == 0 { // only this form of the command ends a throttle
+		page.Command = v.keyCommand(a, g, key)
 	}
 	return err
 }
@@ -205,7 +207,7 @@ func (v *view) runKeyAction(ctx context.Context, a action, g *rheo.GroupInfo, s 
 	case result.counted == 0:
 		result.message = "Nothing was changed, because the key was not throttled."
 	}
-	if current, _ := findKeyLimit(ctx, group, s.Search.Key, rheo.LimitPause); current.Kind == rheo.LimitPause {
+	if current, _ := findKeyLimit(ctx, group, s.Search.Key); current.Kind == rheo.LimitPause {
 		result.more += keyIsPaused
 	}
 	return result, nil

@@ -70,7 +70,7 @@ func TestActionsOnOneKey(t *testing.T) {
 		if page := b.send(http.MethodGet, billingPage).Body.String(); strings.Contains(page, "action=resume-key") {
 			b.Error("people who can only look get a button")
 		}
-		b.see("confirm?action=give-up-key&key=down&stream=orders&group=billing", "rheo give-up orders billing --key down<")
+		b.see("confirm?action=give-up-key&key=down&stream=orders&group=billing", "rheo give-up orders billing --key down ")
 		b.see(b.postKeyAction("give-up-key?key=down", "", http.StatusSeeOther), "3 events given up.")
 		isRepaired.Store(true)
 		b.see(b.postKeyAction("retry-key?key=busy", "", http.StatusSeeOther), "1 event will be retried immediately.")

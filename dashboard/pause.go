@@ -49,6 +49,9 @@ func describeCurrentPause(reason string) string {
 
 // identifyPause lets a form notice that somebody else has paused or resumed in the meantime.
 func identifyPause(reason string, until time.Time) string {
+	if reason == "" { // a throttle has only an end
+		return ""
+	}
 	return fingerprint(fmt.Sprint(reason, " ", until.UnixMicro()))
 }
 
@@ -59,7 +62,7 @@ func (v *view) runPause(ctx context.Context, a action, g *rheo.GroupInfo, form u
 	current := rheo.Limit{Reason: g.Paused, Until: g.PausedUntil}
 	result.message = "You have " + a.Past + " the group."
 	if a.Name == pauseKey || a.Name == resumeKey {
-		current, err = findKeyLimit(ctx, group, key, rheo.LimitPause)
+		current, err = findKeyLimit(ctx, group, key)
 		result.message = "You have " + a.Past + " the key."
 	}
 	if err != nil {

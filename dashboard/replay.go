@@ -62,6 +62,9 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	if page.Search.IsEmpty() {
 		page.Search.Since = "1h"
 	}
+	if !v.checkSearch(&page.Search) {
+		return page, nil
+	}
 	fixed := page.Search.withFixedTimes()
 	isOne := slices.ContainsFunc(fixed.Conditions, func(c condition) bool { return c.Field == "sequence" && c.Op == "=" })
 	if !isOrdered(&g.Config) && !isOne { // so that the command has an end too
@@ -71,7 +74,6 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page.Command = v.Command("replay", []string{id.Stream, id.Group}, fixed.flags()...)
 	isEndless := isOrdered(&g.Config) && !isOne && (filter.Before.IsZero() || filter.Before.After(time.Now()))
 	page.Notes = explainReplay(g, isEndless)
 	retained, err := v.client.Stream(id.Stream).RetainedSince(ctx)
@@ -83,7 +85,12 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	}
 	hasJobs := slices.Contains(v.Progress.findStream(id.Stream).jobGroups(), id.Group)
 	var eventIDs []string
+	hasUnreached := false
 	page.IsMore, err = v.visitReplayed(ctx, g, filter, func(e *rheo.Event) {
+		if e.Partition >= len(g.Partitions) || e.Sequence > findLastReached(&g.Partitions[e.Partition]) {
+			hasUnreached = true
+			return
+		}
 		page.Count++
 		if hasJobs {
 			eventIDs = append(eventIDs, e.ID)
@@ -92,6 +99,7 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	if err == nil && hasJobs {
 		page.Skipped = v.describeSkippedJobs(ctx, id, &fixed, eventIDs, page.IsMore)
 	}
+	page.Command = v.replayCommand(g, &fixed, hasUnreached && !isEndless)
 	q := fixed.query(id.Stream)
 	q.Set("group", id.Group)
 	q.Set(numberField, strconv.FormatInt(page.Count, 10))
@@ -104,6 +112,18 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	}
 	page.URL = replay + "?" + q.Encode()
 	return page, err
+}
+
+// replayCommand returns "" if the command has to end where the group has got to, and flags can't say that.
+func (v *view) replayCommand(g *rheo.GroupInfo, fixed *search, needsEnd bool) string {
+	flags := fixed.flags()
+	if needsEnd && len(g.Partitions) > 1 {
+		return ""
+	}
+	if needsEnd {
+		flags = append(flags, "--where", fmt.Sprint("sequence <= ", findLastReached(&g.Partitions[0])))
+	}
+	return v.Command(replay, []string{g.Stream, g.Name}, flags...)
 }
 
 func explainReplay(g *rheo.GroupInfo, isEndless bool) (sentences []string) {
@@ -155,7 +175,7 @@ func (v *view) parseReplay(s *search) (rheo.Filter, error) {
 	return s.filter()
 }
 
-// visitReplayed calls visit for each event that a replay would redeliver. If that takes too long, it stops and sets
+// visitReplayed calls visit for each event that a replay selects, reached or not. If that takes too long, it stops and sets
 // isMore.
 func (v *view) visitReplayed(ctx context.Context, g *rheo.GroupInfo, filter rheo.Filter, visit func(e *rheo.Event)) (isMore bool, err error) {
 	const patience = 5 * time.Second
@@ -169,9 +189,7 @@ func (v *view) visitReplayed(ctx context.Context, g *rheo.GroupInfo, filter rheo
 		if err != nil {
 			return false, err
 		}
-		if e.Partition < len(g.Partitions) && e.Sequence <= findLastReached(&g.Partitions[e.Partition]) {
-			visit(&e)
-		}
+		visit(&e)
 	}
 	err = visitKept(ctx, v.client.Stream(g.Stream).Group(g.Name), filter, visit)
 	if errors.Is(err, context.DeadlineExceeded) {
