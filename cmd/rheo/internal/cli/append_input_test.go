@@ -19,11 +19,11 @@ func TestPathThatNoLineHas(t *testing.T) {
 	s.stdin = lines
 	for _, file := range []string{"-", writeFile(t, "x", lines)} {
 		for flag, want := range map[string]string{
-			"--key=Customer":         "the first line has customer, id (did you mean customer?)",
+			"--key=custmer":          "the first line has customer, id (did you mean customer?)",
 			"--key=payload.customer": "did you mean customer?",
 			"--key=$.customer":       "did you mean customer?",
 			"--type=order.placed":    "--type takes the path of a field",
-			"--id=ID":                "this line has customer, id (did you mean id?)",
+			"--id=ids":               "this line has customer, id (did you mean id?)",
 		} {
 			s.refused(exitFailed, want, "append", "n", file, flag)
 		}

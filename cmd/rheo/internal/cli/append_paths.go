@@ -43,10 +43,7 @@ func (s *pathSearch) add(r records.Record) bool {
 		s.first = r.JSON
 	}
 	document, ok := decodeJSON(r.JSON)
-	s.missing = slices.DeleteFunc(s.missing, func(f flagPath) bool {
-		_, exists := findValue(document, f.path)
-		return ok && exists
-	})
+	s.missing = slices.DeleteFunc(s.missing, func(f flagPath) bool { return ok && hasPath(document, f.path) })
 	return ok
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/cmd/rheo/internal/records"
 	"github.com/rheo-go/rheo/internal/times"
 )
 
@@ -71,10 +72,7 @@ func (f *fieldPaths) isEmpty() bool {
 // hasAny reports whether a JSON document contains any of the paths.
 func (f *fieldPaths) hasAny(text []byte) bool {
 	document, _ := decodeJSON(text)
-	return slices.ContainsFunc(f.listAll(), func(p path) bool {
-		_, exists := findValue(document, p)
-		return p != nil && exists
-	})
+	return slices.ContainsFunc(f.listAll(), func(p path) bool { return p != nil && hasPath(document, p) })
 }
 
 // newEvent builds the event for a line of input. Invalid JSON is passed through, for the client's validation to report.
@@ -109,7 +107,10 @@ func findText(document any, p path, flag string) (string, error) {
 	if p == nil {
 		return "", nil
 	}
-	value, _ := findValue(document, p)
+	value, _, err := findValue(document, p)
+	if err != nil {
+		return "", fmt.Errorf("%s %s: %w", flag, p.String(), err)
+	}
 	switch value := value.(type) {
 	case nil:
 		return "", nil
@@ -126,7 +127,10 @@ func findTime(document any, p path, reader times.Reader) (time.Time, error) {
 	if p == nil {
 		return time.Time{}, nil
 	}
-	value, _ := findValue(document, p)
+	value, _, err := findValue(document, p)
+	if err != nil {
+		return time.Time{}, fmt.Errorf("--time %s: %w", p.String(), err)
+	}
 	if value == nil {
 		return time.Time{}, fmt.Errorf("there is nothing at --time %s%s", p.String(), suggestPath(document, p, "this line"))
 	}
@@ -137,14 +141,17 @@ func findTime(document any, p path, reader times.Reader) (time.Time, error) {
 	return t, nil
 }
 
-// findValue returns the value at p. Array elements are addressed by their zero-based index.
-func findValue(document any, p path) (value any, exists bool) {
+// findValue returns the value at p. Array elements are addressed by their zero-based index, and fields as
+// [records.MatchName] describes.
+func findValue(document any, p path) (value any, exists bool, err error) {
 	value = document
 	for _, name := range p {
 		exists = false
 		switch container := value.(type) {
 		case map[string]any:
-			value, exists = container[name]
+			name, err = records.MatchName(name, maps.Keys(container))
+			value = container[name]
+			exists = name != ""
 		case []any:
 			if i, err := strconv.Atoi(name); err == nil && i >= 0 && i < len(container) {
 				value = container[i]
@@ -152,19 +159,30 @@ func findValue(document any, p path) (value any, exists bool) {
 			}
 		}
 		if !exists {
-			return nil, false
+			return nil, false, err
 		}
 	}
-	return value, true
+	return value, true, nil
+}
+
+// hasPath also returns true if the path is ambiguous, which newEvent then reports.
+func hasPath(document any, p path) bool {
+	_, exists, err := findValue(document, p)
+	return exists || err != nil
 }
 
 // suggestPath returns a suffix for a missing-path error, which lists the document's fields and suggests the closest.
 // where names the document, as in "this line".
 func suggestPath(document any, p path, where string) string {
-	const most = 20
-	if _, exists := findValue(document, p); exists {
+	if hasPath(document, p) {
 		return ""
 	}
+	return describeFields(document, p, where)
+}
+
+// describeFields is like suggestPath, for a path that is known to be missing.
+func describeFields(document any, p path, where string) string {
+	const most = 20
 	fields := listFields(document, nil)
 	if len(fields) == 0 {
 		return "; " + where + " has no fields"

@@ -51,7 +51,7 @@ func TestFindValue(t *testing.T) {
 		`\u0061`:    `null`,
 		`a.b.1.c.d`: `null`,
 	} {
-		value, _ := findValue(document, parsePath(t, at))
+		value, _, _ := findValue(document, parsePath(t, at))
 		if got := formatJSON(value); got != want {
 			t.Errorf("%s: %s, want %s", at, got, want)
 		}

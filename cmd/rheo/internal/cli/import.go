@@ -25,9 +25,12 @@ partitions itself, add --keep-partitions.
 
 To move a stream with its groups, use "rheo copy".`
 
+// maxExportedLine leaves room for an event's other fields beside the largest payload, even if all of their text is escaped.
+const maxExportedLine = rheocopy.MaxPayload + 1<<20
+
 func (a *app) newImportCommand() *cobra.Command {
 	var options rheocopy.ImportOptions
-	format := records.Options{Format: records.JSON, MaxBytes: rheocopy.MaxPayload}
+	format := records.Options{Format: records.JSON, MaxBytes: maxExportedLine, IsExport: true}
 	cmd := a.newCommand("import STREAM [FILE|-] [flags]", "Append events that were exported", cobra.RangeArgs(1, 2),
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {

@@ -87,7 +87,7 @@ func checkWherePath(ctx context.Context, streams []*rheo.Stream, c rheo.Conditio
 		return err
 	}
 	document, _ := decodeJSON(found[0].Payload)
-	return fmt.Errorf("no event has %s%s", c.Field, suggestPath(document, p, "the first payload"))
+	return fmt.Errorf("no event has %s%s", c.Field, describeFields(document, p, "the first payload"))
 }
 
 // findFirst returns at most one event.

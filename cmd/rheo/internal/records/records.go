@@ -39,6 +39,9 @@ type Options struct {
 	Encoding string
 	// MaxBytes limits the size of a record in the file.
 	MaxBytes int
+	// IsExport says that the records are exported events, for which MaxBytes is too large to bound the memory use. A very
+	// long record must then have a payload, and is held in a temporary file until it is known to end within MaxBytes.
+	IsExport bool
 	// HasFields reports whether a value contains any field that the caller needs. It helps to decide whether a one-line
 	// array is a single record or should be split. Optional.
 	HasFields func(value []byte) bool
@@ -128,6 +131,9 @@ func (r *Reader) openFile() error {
 	}
 	if err != nil {
 		return err
+	}
+	if r.options.IsExport {
+		text = bufio.NewReaderSize(&exportReader{source: text, limit: r.options.MaxBytes}, bufferSize)
 	}
 	h := &head{rest: text, limit: min(r.options.MaxBytes, maxHeadBytes)}
 	format := r.options.Format

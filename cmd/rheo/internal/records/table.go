@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -170,12 +171,15 @@ func (t *table) nameColumns() error {
 		seen[name] = i
 		t.names = append(t.names, appendString(nil, name))
 	}
-	for _, name := range t.Numbers {
-		i, ok := seen[name]
-		if !ok {
-			return fmt.Errorf("--number %s: there is no such column, only %s", name, bytes.Join(t.names[:t.needed], []byte(", ")))
+	for _, wanted := range t.Numbers {
+		name, err := MatchName(wanted, maps.Keys(seen))
+		if err != nil {
+			return fmt.Errorf("--number %s: %w", wanted, err)
 		}
-		t.isNumber[i] = true
+		if name == "" {
+			return fmt.Errorf("--number %s: there is no such column, only %s", wanted, bytes.Join(t.names[:t.needed], []byte(", ")))
+		}
+		t.isNumber[seen[name]] = true
 	}
 	return nil
 }
