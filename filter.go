@@ -3,6 +3,7 @@ package rheo
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -177,6 +178,11 @@ func (f *Filter) Matcher() (func(e *Event) bool, error) {
 
 func meetsAll(where []store.Predicate, e *Event) bool {
 	return match.All(where, (*match.Event)(e))
+}
+
+// checkMatch is like meetsAll, but fails once ctx is done, so that a long filter can't outlast its call's deadline.
+func checkMatch(ctx context.Context, where []store.Predicate, e *Event) (bool, error) {
+	return match.Check(ctx, where, (*match.Event)(e))
 }
 
 func selectsAny(where []store.Predicate, events []Event) bool {

@@ -201,9 +201,18 @@ func (e *jobErasure) eraseMatching(ctx context.Context, filter Filter, statuses 
 	forEachMatch := func(table *jobtable.Table, stream *jobtable.Stream, do func([]*jobtable.Row) error) error {
 		search.Sources = []jobtable.Source{{Table: table, Stream: stream}}
 		for rows, err := range search.Pages(ctx) {
-			rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return r.IsErased || !r.Matches(where, e.stream.Partitions) })
-			if err == nil && len(rows) > 0 {
-				err = do(rows)
+			var matching []*jobtable.Row
+			for _, r := range rows {
+				isSelected, err := r.Matches(ctx, where, e.stream.Partitions)
+				if err != nil {
+					return err
+				}
+				if isSelected && !r.IsErased {
+					matching = append(matching, r)
+				}
+			}
+			if err == nil && len(matching) > 0 {
+				err = do(matching)
 			}
 			if err != nil {
 				return err

@@ -70,7 +70,12 @@ func (s *Stream) keptEvents(ctx context.Context, info *StreamInfo, filter Filter
 			size.adaptTo(page)
 			for i := range page {
 				r.after = page[i].Sequence
-				if r.after <= r.last && meetsAll(where, &page[i]) && !yield(page[i], nil) {
+				isSelected, err := checkMatch(ctx, where, &page[i])
+				if err != nil {
+					yield(Event{}, err)
+					return
+				}
+				if r.after <= r.last && isSelected && !yield(page[i], nil) {
 					return
 				}
 			}

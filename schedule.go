@@ -304,11 +304,19 @@ func (s *Stream) scheduledPages(ctx context.Context, filter Filter) iter.Seq2[[]
 			}
 			r.AfterTime = page[len(page)-1].At
 			r.AfterVersion = page[len(page)-1].Version
-			page = slices.DeleteFunc(page, func(e ScheduledEvent) bool {
+			selected := page[:0]
+			for i, e := range page {
 				e.setTimestamp(e.At)
-				return !meetsAll(where, &e.Event)
-			})
-			if len(page) > 0 && !yield(page, nil) {
+				isSelected, err := checkMatch(ctx, where, &e.Event)
+				if err != nil {
+					yield(nil, err)
+					return
+				}
+				if isSelected {
+					selected = append(selected, page[i])
+				}
+			}
+			if len(selected) > 0 && !yield(selected, nil) {
 				return
 			}
 		}

@@ -181,11 +181,11 @@ func (a *Admin) readPage(ctx context.Context, filter *Filter, cursor string, lim
 		if err != nil {
 			return nil, "", err
 		}
-		for _, r := range rows {
-			if s.matches(r) {
-				matching = append(matching, r)
-			}
+		kept, err := s.keepMatching(ctx, rows)
+		if err != nil {
+			return nil, "", err
 		}
+		matching = append(matching, kept...)
 		examined += len(rows)
 		if len(matching) > limit {
 			matching = matching[:limit]
@@ -198,12 +198,18 @@ func (a *Admin) readPage(ctx context.Context, filter *Filter, cursor string, lim
 		}
 	}
 	whole, err := jobtable.Reread(ctx, matching, jobtable.Whole)
+	if err == nil { // a job may have changed since the first read
+		whole, err = s.keepMatching(ctx, whole)
+	}
+	if err != nil {
+		return nil, "", err
+	}
 	for _, r := range whole {
-		if s.search.Selects(r) && s.matches(r) { // the job may have changed since the first read
+		if s.search.Selects(r) {
 			records = append(records, s.newRecord(r))
 		}
 	}
-	return records, next, err
+	return records, next, nil
 }
 
 func formatCursor(r *jobtable.Row) string {

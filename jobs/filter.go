@@ -139,9 +139,18 @@ func (s *selection) needsScan() bool {
 	return len(s.where) > 0 || s.filter.Group != "" || !s.search.CanCount()
 }
 
-// matches applies what the search doesn't cover.
-func (s *selection) matches(r *jobtable.Row) bool {
-	return (s.filter.Group == "" || r.Group == s.filter.Group) && r.Matches(s.where, s.streams[r.Stream].Partitions)
+// keepMatching applies what the search doesn't cover.
+func (s *selection) keepMatching(ctx context.Context, rows []*jobtable.Row) (matching []*jobtable.Row, err error) {
+	for _, r := range rows {
+		isSelected, err := r.Matches(ctx, s.where, s.streams[r.Stream].Partitions)
+		if err != nil {
+			return nil, err
+		}
+		if isSelected && (s.filter.Group == "" || r.Group == s.filter.Group) {
+			matching = append(matching, r)
+		}
+	}
+	return matching, nil
 }
 
 func (s *selection) newRecord(r *jobtable.Row) Record { return newRecord(r, s.streams[r.Stream]) }
@@ -149,12 +158,15 @@ func (s *selection) newRecord(r *jobtable.Row) Record { return newRecord(r, s.st
 func (s *selection) listRows(ctx context.Context) iter.Seq2[*jobtable.Row, error] {
 	return func(yield func(*jobtable.Row, error) bool) {
 		for rows, err := range s.search.Pages(ctx) {
+			if err == nil {
+				rows, err = s.keepMatching(ctx, rows)
+			}
 			if err != nil {
 				yield(nil, err)
 				return
 			}
 			for _, r := range rows {
-				if s.matches(r) && !yield(r, nil) {
+				if !yield(r, nil) {
 					return
 				}
 			}

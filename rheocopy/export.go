@@ -130,6 +130,9 @@ func (x *exporter) exportErased(ctx context.Context, info *rheo.StreamInfo) erro
 	}
 	return x.from.readErased(ctx, blocks, func(page []rheo.Event) error {
 		for _, e := range page {
+			if err := ctx.Err(); err != nil { // a long filter takes its time
+				return err
+			}
 			e.Payload = []byte("null")
 			if !x.isSelected(&e) {
 				continue

@@ -60,7 +60,11 @@ func UniteTypes(lists ...[]string) []string {
 
 // SubtractTypes returns a new list of the types that are not in removed.
 func SubtractTypes(types, removed []string) []string {
-	return slices.DeleteFunc(slices.Clone(types), func(name string) bool { return slices.Contains(removed, name) })
+	sorted := UniteTypes(removed)
+	return slices.DeleteFunc(slices.Clone(types), func(name string) bool {
+		_, isRemoved := slices.BinarySearch(sorted, name)
+		return isRemoved
+	})
 }
 
 // formatValue shows both 0 and -1 as "none", since both mean that a limit is not set.

@@ -2,6 +2,7 @@ package jobtable
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
@@ -192,17 +193,17 @@ func (r *Row) Event(partitions int) match.Event {
 	return e
 }
 
-// Matches applies a filter to the job's event. Read the row with the Detail from [DetailFor].
-func (r *Row) Matches(where []store.Predicate, partitions int) bool {
+// Matches applies a filter to the job's event, and fails only if ctx is done. Read the row with the Detail from [DetailFor].
+func (r *Row) Matches(ctx context.Context, where []store.Predicate, partitions int) (bool, error) {
 	if len(where) == 0 {
-		return true
+		return true, nil
 	}
 	isOnSequence := func(p store.Predicate) bool { return p.Field == "sequence" }
 	if r.Sequence == 0 && slices.ContainsFunc(where, isOnSequence) {
-		return false
+		return false, nil
 	}
 	e := r.Event(partitions)
-	return match.All(where, &e)
+	return match.Check(ctx, where, &e)
 }
 
 // DetailFor returns how much of a row a filter needs.

@@ -2,7 +2,9 @@ package match
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/rheo-go/rheo/store"
 )
@@ -14,13 +16,43 @@ import (
 // refunded) covers type = placed. Because it compares predicates only in pairs, it can return a false negative, but
 // never a false positive.
 func Covers(wide, narrow []store.Predicate) bool {
-	for _, needed := range wide {
-		follows := func(given store.Predicate) bool { return implies(&given, &needed) }
-		if !selectsAll(&needed) && !slices.ContainsFunc(narrow, follows) {
+	// Long filters have too many pairs to try. Once both are sorted, the predicate that implies the next one is usually at
+	// or just after the previous hit, so each search starts there and wraps around.
+	given := sortPredicates(narrow)
+	at := 0
+	for _, needed := range sortPredicates(wide) {
+		if selectsAll(needed) {
+			continue
+		}
+		tried := 0
+		for tried < len(given) && !implies(given[at], needed) {
+			at = (at + 1) % len(given)
+			tried++
+		}
+		if tried == len(given) {
 			return false
 		}
 	}
 	return true
+}
+
+// sortPredicates brings similar predicates together. The order has no other meaning.
+func sortPredicates(where []store.Predicate) []*store.Predicate {
+	type entry struct {
+		key       string
+		predicate *store.Predicate
+	}
+	entries := make([]entry, len(where))
+	for i := range where {
+		p := &where[i]
+		entries[i] = entry{fmt.Sprint(p.Field, p.Path, p.Op, p.Values[:min(len(p.Values), 1)]), p}
+	}
+	slices.SortFunc(entries, func(a, b entry) int { return strings.Compare(a.key, b.key) })
+	sorted := make([]*store.Predicate, len(entries))
+	for i := range entries {
+		sorted[i] = entries[i].predicate
+	}
+	return sorted
 }
 
 // Same reports whether two filters certainly select the same events, as when they list the same types in a different
@@ -44,9 +76,15 @@ func implies(given, needed *store.Predicate) bool {
 	}
 	switch given.Op {
 	case "=", "in":
+		isListed := make(map[any]bool) // saves searching one long list for each value of another
+		if needed.Op == "in" && len(given.Values) > 1 {
+			for _, value := range needed.Values {
+				isListed[value] = true
+			}
+		}
 		return !slices.ContainsFunc(given.Values, func(value any) bool {
 			exists := needed.Op != "exists" || value != "" // an empty key or type counts as missing
-			return !meetsValue(needed, value, exists)
+			return !isListed[value] && !meetsValue(needed, value, exists)
 		})
 	case ">", ">=", "<", "<=":
 		isSameDirection := given.Op[0] == needed.Op[0]

@@ -7,6 +7,7 @@ package match
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"math/big"
 	"slices"
@@ -39,6 +40,20 @@ func All(where []store.Predicate, e *Event) bool {
 		}
 	}
 	return true
+}
+
+// Check is like [All], but returns the context's error once ctx is done. Use it to apply a caller's filter to a list of
+// events, because with thousands of conditions, even a single large payload can take seconds.
+func Check(ctx context.Context, where []store.Predicate, e *Event) (bool, error) {
+	for i := range where {
+		if err := ctx.Err(); err != nil {
+			return false, err
+		}
+		if !meetsPredicate(&where[i], e) {
+			return false, nil
+		}
+	}
+	return true, nil
 }
 
 func meetsPredicate(p *store.Predicate, e *Event) bool {
@@ -155,6 +170,12 @@ func compareNumbers(a, b string) int {
 	y, errY := strconv.ParseInt(b, 10, 64)
 	if errX == nil && errY == nil {
 		return cmp.Compare(x, y)
+	}
+	// Rounding keeps the order, so the slow, exact comparison is needed only for numbers that round to the same float.
+	nearX, _ := strconv.ParseFloat(a, 64)
+	nearY, _ := strconv.ParseFloat(b, 64)
+	if nearX != nearY {
+		return cmp.Compare(nearX, nearY)
 	}
 	p, okP := new(big.Rat).SetString(a)
 	q, okQ := new(big.Rat).SetString(b)

@@ -1,9 +1,11 @@
 package storequery
 
 import (
+	"context"
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -40,12 +42,15 @@ func (q *QueryPlan) NewPage() *Page { return &Page{plan: q} }
 // Len returns the number of events currently on the page.
 func (p *Page) Len() int { return len(p.events) }
 
-// Wants reports whether an event matches the conditions and may belong on the page.
-func (p *Page) Wants(e *rheo.Event) bool {
+// Wants reports whether an event matches the conditions and may belong on the page. It fails only if ctx is done.
+func (p *Page) Wants(ctx context.Context, e *rheo.Event) (bool, error) {
 	if p.plan.Request.ByTime && (!p.plan.FollowsPageBefore(e) || p.EndsBefore(e)) {
-		return false
+		return false, nil
 	}
-	return e.Payload != nil && !p.IsComplete() && p.plan.Match(e)
+	if e.Payload == nil || p.IsComplete() {
+		return false, nil
+	}
+	return match.Check(ctx, p.plan.Request.Where, (*match.Event)(e))
 }
 
 // EndsBefore reports whether, in a query by time, the event sorts after the end of a full page.

@@ -29,7 +29,11 @@ func (q *QueryPlan) Walk(ctx context.Context, source Source) (events []rheo.Even
 			if err != nil {
 				return nil, false, err
 			}
-			if page.Wants(e) {
+			isWanted, err := page.Wants(ctx, e)
+			if err != nil {
+				return nil, false, err
+			}
+			if isWanted {
 				page.Add(CloneEvent(e))
 			}
 			if page.IsComplete() {

@@ -72,6 +72,25 @@ func PlanSearch(r store.QueryRequest, partitions int, within map[int]store.Range
 	return plan
 }
 
+// ListForDatabase returns the conditions that are worth sending to a database, whose result [Page.Wants] checks again.
+// Databases reject a statement with thousands of conditions, or take minutes to plan it, so of a longer list we send only
+// some, and prefer those that an index can answer.
+func (q *QueryPlan) ListForDatabase() []store.Predicate {
+	const most = 100
+	if len(q.Where) <= most {
+		return q.Where
+	}
+	var equalities, others []store.Predicate
+	for _, p := range q.Where {
+		if p.Op == "=" || p.Op == "in" {
+			equalities = append(equalities, p)
+		} else if len(others) < most {
+			others = append(others, p)
+		}
+	}
+	return append(equalities, others...)[:most]
+}
+
 // isBeforePage reports whether earlier pages have already covered the whole partition.
 func (q *QueryPlan) isBeforePage(partition int) bool {
 	r := &q.Request
@@ -203,9 +222,6 @@ func (q *QueryPlan) CompareByTime(a, b *rheo.Event) int {
 	}
 	return cmp.Or(a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Sequence, b.Sequence))
 }
-
-// Match reports whether an event satisfies all of the query's conditions.
-func (q *QueryPlan) Match(e *rheo.Event) bool { return Match(q.Request.Where, e) }
 
 // Match reports whether an event satisfies all predicates.
 func Match(where []store.Predicate, e *rheo.Event) bool { return match.All(where, (*match.Event)(e)) }

@@ -44,11 +44,11 @@ func (q *query) addByTime(ctx context.Context, partitions []int) error {
 	for i, condition := range filter {
 		each[i] = bson.D{condition}
 	}
-	return q.eachCommit(ctx, bson.D{{Key: "$and", Value: each}}, order, func(c *commit) (done bool) {
+	return q.eachCommit(ctx, bson.D{{Key: "$and", Value: each}}, order, func(ctx context.Context, c *commit) (done bool, err error) {
 		if q.page.HasMore() && q.page.EndsBefore(q.lowerBoundOf(c)) {
-			return true
+			return true, nil
 		}
-		return q.addMatches(c)
+		return q.addMatches(ctx, c)
 	})
 }
 

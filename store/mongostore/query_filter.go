@@ -26,8 +26,9 @@ func (q *query) filterContent() bson.D {
 		filter = append(filter, bson.E{Key: "oldest", Value: bson.D{{Key: "$lt", Value: q.Before.UnixMicro()}}})
 	}
 	var conditions bson.A
-	for i := range q.Where {
-		if condition := filterPredicate(&q.Where[i], q.store.schema.hasPayloadIndex.Load()); condition != nil {
+	predicates := q.ListForDatabase()
+	for i := range predicates {
+		if condition := filterPredicate(&predicates[i], q.store.schema.hasPayloadIndex.Load()); condition != nil {
 			conditions = append(conditions, condition)
 		}
 	}

@@ -60,7 +60,11 @@ func (l searchLog) Query(ctx context.Context, r store.QueryRequest, within map[i
 		if err != nil {
 			return nil, false, explainTimeout(err)
 		}
-		if page.Wants(e) {
+		isWanted, err := page.Wants(ctx, e)
+		if err != nil {
+			return nil, false, err
+		}
+		if isWanted {
 			page.Add(*e)
 		}
 		if page.HasMore() {

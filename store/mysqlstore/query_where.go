@@ -40,7 +40,7 @@ const maxMatchedKeys = 60_000
 
 func translateQuery(plan *storequery.QueryPlan) list {
 	where := []clause{matchSequences(plan), matchTime(plan)}
-	for _, p := range plan.Where {
+	for _, p := range plan.ListForDatabase() {
 		if p.Op != "=" && p.Op != "in" {
 			continue
 		}

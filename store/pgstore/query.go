@@ -118,7 +118,9 @@ func (q *query) bySequence(ctx context.Context) error {
 		}
 		var size storequery.PageSize
 		for _, events := range found {
-			q.addMatches(events, &size)
+			if err := q.addMatches(ctx, events, &size); err != nil {
+				return err
+			}
 			if len(events) == limit || size.IsFull() { // the partition may have more
 				spans[0].continueAfter(events[len(events)-1].Sequence, q.Request.Descending)
 				break
@@ -138,13 +140,18 @@ func (s *span) continueAfter(sequence int64, descending bool) {
 }
 
 // addMatches adds the matching events to the page. size counts every event, matching or not.
-func (q *query) addMatches(found []rheo.Event, size *storequery.PageSize) {
+func (q *query) addMatches(ctx context.Context, found []rheo.Event, size *storequery.PageSize) error {
 	for i := range found {
 		size.Add(&found[i])
-		if q.page.Wants(&found[i]) {
+		isWanted, err := q.page.Wants(ctx, &found[i])
+		if err != nil {
+			return err
+		}
+		if isWanted {
 			q.page.Add(found[i])
 		}
 	}
+	return nil
 }
 
 // readSpans returns up to limit events from each span, in one round trip. It stops at the page's byte limit.
@@ -232,7 +239,9 @@ func (q *query) byTime(ctx context.Context) error {
 			return err
 		}
 		var size storequery.PageSize
-		q.addMatches(found, &size)
+		if err := q.addMatches(ctx, found, &size); err != nil {
+			return err
+		}
 		if q.page.HasMore() || len(found) < limit && !size.IsFull() {
 			return nil
 		}

@@ -60,8 +60,9 @@ func translateQuery(plan *storequery.QueryPlan) where {
 	if !plan.Before.IsZero() && isStorable(plan.Before) {
 		w.addCondition("e.ts < %s::timestamptz", plan.Before)
 	}
-	for i := range plan.Where {
-		p := &plan.Where[i]
+	predicates := plan.ListForDatabase()
+	for i := range predicates {
+		p := &predicates[i]
 		switch p.Field {
 		case "id", "key", "type":
 			w.compareText(p, "e."+p.Field)

@@ -161,7 +161,11 @@ func (s *source) queryByTime(ctx context.Context, plan *storequery.QueryPlan) (e
 			return nil, false, err
 		}
 		for i := range chunk {
-			if page.Wants(&chunk[i]) {
+			isWanted, err := page.Wants(ctx, &chunk[i])
+			if err != nil {
+				return nil, false, err
+			}
+			if isWanted {
 				page.Add(chunk[i])
 			}
 		}

@@ -12,7 +12,7 @@ import (
 // payload contains DE or a backslash", which rules out most rows without a JSON function.
 
 // condition is the part of a query that SQLite evaluates. It may select too many events, since
-// [storequery.QueryPlan.Match] rechecks each, but never too few.
+// [storequery.Page.Wants] rechecks each, but never too few.
 type condition struct {
 	text strings.Builder // starts with " AND " unless empty
 	args []any
@@ -35,8 +35,9 @@ func newCondition(plan *storequery.QueryPlan) *condition {
 	if !plan.Before.IsZero() {
 		c.add("timestamp < ?", plan.Before.UnixMicro())
 	}
-	for i := range plan.Where {
-		switch p := &plan.Where[i]; p.Field {
+	predicates := plan.ListForDatabase()
+	for i := range predicates {
+		switch p := &predicates[i]; p.Field {
 		case "id", "type", "key":
 			c.addText(p)
 		case "metadata", "payload":
@@ -61,7 +62,7 @@ func (c *condition) addText(p *store.Predicate) {
 			c.add(p.Field + " <> ''")
 		}
 	case p.Op == "=" || p.Op == "in":
-		if len(values) <= maxValues {
+		if len(values) <= maxValues && len(c.args) <= 2*maxValues {
 			c.add(p.Field+" IN ("+listPlaceholders(len(values))+")", values...)
 		}
 	case len(values) > 0:

@@ -26,6 +26,7 @@ func queryCases() []testCase {
 		{name: "conditions compare metadata", run: metadataConditions},
 		{name: "special characters have no meaning in a condition", isLarge: true, run: difficultValues},
 		{name: "all conditions must hold", run: conditionsAreCombined},
+		{name: "a filter can have thousands of conditions or values", isLarge: true, run: longFilters},
 		{name: "IDs, keys and types select events", run: selectedByLists},
 		{name: "Since includes its time, and Before does not", run: timeBounds},
 		{name: "sequences are limited exactly", run: sequenceBounds},
@@ -310,6 +311,27 @@ func idsAreFound(s *subject) {
 	}
 	last := idAt(0, int64(n))
 	s.checkCondition("id", "in", []string{last, "0-1"}, "0-1 "+last)
+}
+
+// Databases limit a statement's parameters and nesting, so a store can't simply send them a long filter.
+func longFilters(s *subject) {
+	s.createStream(1)
+	s.appendPayloads(`a {"v":"a"}`, `b {"v":"b"}`, `c {"v":"c"}`)
+	ids := []string{"b", "c"}
+	var unequal, lists rheo.Filter
+	for i := range 50_000 {
+		ids = append(ids, fmt.Sprint(i))
+		unequal.Where = append(unequal.Where, rheo.Condition{Field: "id", Op: "!=", Value: ids[i+2]})
+	}
+	for range 8 {
+		lists.Where = append(lists.Where, rheo.Condition{Field: "id", Op: "in", Value: ids[:9000]})
+	}
+	for i, filter := range []rheo.Filter{unequal, lists, {IDs: ids}, where("payload.v", "in", ids)} {
+		filter.Where = append(filter.Where, rheo.Condition{Field: "payload.v", Op: ">", Value: "b"})
+		for _, byTime := range []bool{false, true} {
+			equalList(s, fmt.Sprint("filter ", i), s.queryIDs(filter, rheo.QueryOptions{ByTime: byTime}), []string{"c"})
+		}
+	}
 }
 
 func metadataConditions(s *subject) {
