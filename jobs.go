@@ -265,13 +265,13 @@ func (s *Stream) cancelJobIn(ctx context.Context, tx jobtable.Tx, stream *jobtab
 
 // cancelWithJob is Cancel for the event of an inserted job, whose name is its ID. One transaction removes the event and
 // cancels the job, which would otherwise keep out its twins until it was due. Pass nil unless the user has a transaction.
-func (s *Stream) cancelWithJob(ctx context.Context, tx jobtable.Tx, key, name string) (cancelled bool, err error) {
+func (s *Stream) cancelWithJob(ctx context.Context, tx jobtable.Tx, key, name, version string) (cancelled bool, err error) {
 	cancel := func(ctx context.Context, tx jobtable.Tx) error {
 		bound, err := s.client.bindTx(ctx, tx.(Tx))
 		if err != nil {
 			return err
 		}
-		id, err := s.unschedule(ctx, bound, key, name)
+		id, err := s.unschedule(ctx, bound, key, name, version)
 		cancelled = id != ""
 		if !cancelled {
 			return err

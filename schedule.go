@@ -197,11 +197,17 @@ func checkSameContent(logged, given *Event) error {
 // Cancel removes the scheduled event with the given key and name. Pass an empty key if the event has none. If the event
 // belongs to a delayed job of package jobs, that job is cancelled too.
 //
-// If Cancel returns true, the event will never be appended. If it returns false, the event was already appended,
-// already cancelled or never scheduled. After [ErrAmbiguous], call Cancel again. If the second call returns false,
-// query the stream to find out whether the event was appended.
+// If Cancel returns true, the event will never be appended, unless it is an occurrence of a [Stream.Repeat] that is
+// still running. If it returns false, the event was already appended, already cancelled or never scheduled. After
+// [ErrAmbiguous], call Cancel again. If the second call returns false, query the stream to find out whether the event
+// was appended.
 func (s *Stream) Cancel(ctx context.Context, key, name string) (cancelled bool, err error) {
-	cancelled, err = s.cancelIn(ctx, s.client.store, key, name)
+	return s.cancelVersion(ctx, key, name, "")
+}
+
+// cancelVersion is like Cancel, but does nothing if the event has another version. An empty version matches any.
+func (s *Stream) cancelVersion(ctx context.Context, key, name, version string) (cancelled bool, err error) {
+	cancelled, err = s.cancelIn(ctx, s.client.store, key, name, version)
 	return cancelled, s.wrapError("cancel an event of", err)
 }
 
@@ -210,19 +216,19 @@ func (s *Stream) Cancel(ctx context.Context, key, name string) (cancelled bool, 
 func (s *Stream) CancelTx(ctx context.Context, tx Tx, key, name string) (cancelled bool, err error) {
 	bound, err := s.client.bindTx(ctx, tx)
 	if err == nil {
-		cancelled, err = s.cancelIn(ctx, bound, key, name)
+		cancelled, err = s.cancelIn(ctx, bound, key, name, "")
 	}
 	return cancelled, s.wrapError("cancel an event of", err)
 }
 
-func (s *Stream) cancelIn(ctx context.Context, in *backend, key, name string) (bool, error) {
+func (s *Stream) cancelIn(ctx context.Context, in *backend, key, name, version string) (bool, error) {
 	if err := cmp.Or(s.checkScheduling(ctx), checkText("key", key, store.MaxKeyBytes), checkName("name", name)); err != nil {
 		return false, err
 	}
 	if jobtable.IsInserted(s.name, name) && in.findJobPool() != nil {
-		return s.cancelWithJob(ctx, in.findJobTx(), key, name)
+		return s.cancelWithJob(ctx, in.findJobTx(), key, name, version)
 	}
-	id, err := s.unschedule(ctx, in, key, name)
+	id, err := s.unschedule(ctx, in, key, name, version)
 	if id == "" {
 		return false, err
 	}
@@ -235,8 +241,8 @@ func (s *Stream) cancelIn(ctx context.Context, in *backend, key, name string) (b
 }
 
 // unschedule returns the ID of the event, or "" if none was kept from being appended.
-func (s *Stream) unschedule(ctx context.Context, in *backend, key, name string) (id string, err error) {
-	named := []ScheduledEvent{{Name: name, Event: Event{Key: key}}}
+func (s *Stream) unschedule(ctx context.Context, in *backend, key, name, version string) (id string, err error) {
+	named := []ScheduledEvent{{Name: name, Version: version, Event: Event{Key: key}}}
 	var ids []string
 	err = s.withPartitions(ctx, in, func(partitions int) (err error) {
 		named[0].Partition = partitionOfNamed(key, name, partitions)

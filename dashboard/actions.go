@@ -184,8 +184,5 @@ func (v *view) offerRetryNow(g *rheo.GroupInfo, pending []pendingEvent, limits [
 
 // Done returns the result of the action that redirected to this page, if any.
 func (v *view) Done() string {
-	if a, ok := jobActions[v.Query.Get("did")]; ok {
-		return v.describeJobAction(a)
-	}
 	return v.message
 }

@@ -130,6 +130,8 @@ func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case isJobAction && r.Method == http.MethodPost:
 		d.serveJobAction(w, r, jobAction)
+	case name == cancel && r.Method == http.MethodPost:
+		d.newView(r).serveCancel(w, r)
 	case isAction && r.Method == http.MethodPost:
 		d.serveAction(w, r, action)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
@@ -142,6 +144,8 @@ func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		v.writePage(w, r, page)
 	case name == "job-data":
 		d.serveJobData(w, r)
+	case name == "scheduled-payload":
+		d.newView(r).serveScheduledPayload(w, r)
 	case name == "payload":
 		d.servePayload(w, r)
 	default:

@@ -34,7 +34,7 @@ type jobPage struct {
 	Command    string
 }
 
-// shownBytes is the start of a job's arguments or result.
+// shownBytes is the start of a job's arguments or result, or of a scheduled event's payload.
 type shownBytes struct {
 	Text     string
 	Size     int64
@@ -51,8 +51,9 @@ func (v *view) loadJob(ctx context.Context) (any, error) {
 	arguments := v.showArguments(&r).Payload
 	page := &jobPage{
 		jobRow: v.newJobRow(&r, arguments), Title: formatLine(cmp.Or(r.Type, "A job without a type")),
-		Arguments: showBytes(arguments, "arguments", r.ID), Output: showBytes(v.showOutput(&r, "result", r.Result), "result", r.ID),
-		Pairs: listMetadata(r.Metadata), Attempts: slices.Clone(r.Attempts), Command: v.Command("jobs show", []string{r.ID}),
+		Arguments: showBytes(arguments, jobDataURL(r.ID, "arguments")),
+		Output:    showBytes(v.showOutput(&r, "result", r.Result), jobDataURL(r.ID, "result")),
+		Pairs:     listMetadata(r.Metadata), Attempts: slices.Clone(r.Attempts), Command: v.Command("jobs show", []string{r.ID}),
 	}
 	slices.Reverse(page.Attempts)
 	at := position{r.Partition, r.Sequence}
@@ -110,8 +111,12 @@ func (p *jobPage) HasOwnError() bool {
 	return p.Error != "" && !slices.ContainsFunc(p.Attempts, func(a jobs.Attempt) bool { return a.Error == p.Error })
 }
 
-func showBytes(data []byte, part, id string) shownBytes {
-	shown := shownBytes{Size: int64(len(data)), URL: "job-data?" + url.Values{"id": {id}, "part": {part}}.Encode()}
+func jobDataURL(id, part string) string {
+	return "job-data?" + url.Values{"id": {id}, "part": {part}}.Encode()
+}
+
+func showBytes(data []byte, allURL string) shownBytes {
+	shown := shownBytes{Size: int64(len(data)), URL: allURL}
 	switch {
 	case !utf8.Valid(data):
 		shown.IsBinary = true

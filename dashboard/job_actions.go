@@ -2,25 +2,25 @@ package dashboard
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/base64"
 	"fmt"
 	"log/slog"
 	"maps"
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/jobs"
 )
 
 // An action on jobs has one address. GET counts the jobs and asks for confirmation, and POST acts on them.
 //
-// The confirmation's form carries the count and the time at which it was made. The POST selects the jobs as of that time,
-// which leaves out the ones that have arrived since, as well as those that an earlier click has changed. Since no state
-// is kept in between, any instance of the dashboard can receive the POST.
+// The confirmation's form lists the jobs that it has counted, and the POST applies to those of them that still match.
+// Comparing only the numbers would not do, because a job can enter the selection while another leaves it.
 
 type jobAction struct {
 	name     string // used in URLs and in the log
@@ -56,16 +56,31 @@ const (
 
 var jobActions = map[string]*jobAction{retryJobs.name: &retryJobs, cancelJobs.name: &cancelJobs}
 
-// jobActionPage is the confirmation, or the report of an action that has left some jobs.
+// jobActionPage is the confirmation.
 type jobActionPage struct {
-	Title, Warning string
-	Texts          []string
-	Button, URL    string // empty if there is nothing to confirm
-	Counted        int
-	AsOf           string
-	IsFinal        bool
-	Command        string
-	Back, Dismiss  string
+	Title       string
+	Texts       []string
+	Button, URL string // empty if there is nothing to confirm
+	Fields      url.Values
+	IsFinal     bool
+	Command     string
+	Back        string
+}
+
+const (
+	jobHashLength = 8 // in base64, so a million counted jobs are mistaken for another one about once in 300 million times
+	// maxCountedJobs keeps the form below the 10 MB that package http parses.
+	maxCountedJobs = 1_000_000
+)
+
+// hashJob returns what stands for a job in the form. A job that has run again since the count is not the one to retry,
+// whereas an unfinished job changes all the time, and is still the one to cancel.
+func (a *jobAction) hashJob(id string, version int64) string {
+	if a == &cancelJobs {
+		version = 0
+	}
+	sum := sha256.Sum256(fmt.Append(nil, version, " ", id))
+	return base64.RawURLEncoding.EncodeToString(sum[:])[:jobHashLength]
 }
 
 func (v *view) offerJobAction(a *jobAction, s *jobSearch, label string) offer {
@@ -85,7 +100,7 @@ func (s *jobSearch) returnURL() string {
 	return name + "?" + q.Encode()
 }
 
-func (v *view) planJobs(ctx context.Context, a *jobAction, s *jobSearch, asOf time.Time) (*jobs.Plan, error) {
+func (v *view) planJobs(ctx context.Context, a *jobAction, s *jobSearch, check storehook.JobCheck) (*jobs.Plan, error) {
 	switch {
 	case s.IsEmpty():
 		return nil, fmt.Errorf("%w: no job is selected; search for the jobs first", rheo.ErrInvalid)
@@ -97,10 +112,9 @@ func (v *view) planJobs(ctx context.Context, a *jobAction, s *jobSearch, asOf ti
 	if err != nil {
 		return nil, err
 	}
-	filter.AsOf = asOf
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	return a.plan(v.admin, ctx, filter)
+	return a.plan(v.admin, storehook.WithJobCheck(ctx, check), filter)
 }
 
 func (a *jobAction) confirmationPage() page {
@@ -110,16 +124,25 @@ func (a *jobAction) confirmationPage() page {
 
 func (v *view) confirmJobs(ctx context.Context, a *jobAction) (*jobActionPage, error) {
 	s := parseJobSearch(v.Query)
-	page := &jobActionPage{Back: s.returnURL(), Dismiss: "Back", IsFinal: a.isFinal}
+	page := &jobActionPage{Back: s.returnURL(), IsFinal: a.isFinal}
 	s.search = s.withFixedTimes()
-	asOf := time.Now()
-	plan, err := v.planJobs(ctx, a, &s, asOf)
+	var counted strings.Builder
+	plan, err := v.planJobs(ctx, a, &s, func(id string, version int64) bool {
+		counted.WriteString(a.hashJob(id, version))
+		return true
+	})
 	if err != nil {
 		return nil, err
 	}
 	if plan.Count == 0 {
 		page.Title = "No job to " + strings.ToLower(a.verb)
 		page.Texts = []string{a.none}
+		return page, nil
+	}
+	page.Command = v.jobCommand(a.command, &s)
+	if plan.Count > maxCountedJobs {
+		page.Title = "Too many jobs to " + strings.ToLower(a.verb) + " here"
+		page.Texts = []string{"The search selects " + countOf(plan.Count, "job") + ". Narrow it, or use the command."}
 		return page, nil
 	}
 	page.Button = a.verb + " " + countOf(plan.Count, "job")
@@ -132,9 +155,7 @@ func (v *view) confirmJobs(ctx context.Context, a *jobAction) (*jobActionPage, e
 		page.Texts = append(page.Texts, v.explainCancelledBatch(ctx, plan)...)
 	}
 	page.URL = s.url(a.name)
-	page.Counted = plan.Count
-	page.AsOf = asOf.UTC().Format(time.RFC3339Nano)
-	page.Command = v.jobCommand(a.command, &s)
+	page.Fields = url.Values{ticketField: {string(newTicket())}, countedField: {counted.String()}}
 	return page, nil
 }
 
@@ -177,76 +198,61 @@ func (d *Dashboard) serveJobAction(w http.ResponseWriter, r *http.Request, a *jo
 		http.Error(w, "you have read-only access", http.StatusForbidden)
 		return
 	}
-	report, err := v.runJobAction(r, a)
-	if err == nil && report.location != "" {
-		w.Header().Set("Location", report.location) // relative, because we don't know where the dashboard is mounted
-		w.WriteHeader(http.StatusSeeOther)
+	s := parseJobSearch(v.Query)
+	ctx, cancel := newActionContext(r)
+	defer cancel()
+	t := ticket(r.PostFormValue(ticketField))
+	plan, gone, err := v.planCountedJobs(ctx, a, &s, r.PostFormValue(countedField))
+	if err == nil {
+		err = v.tickets.redeem(ctx, t)
+	}
+	if err != nil {
+		v.serveFailure(w, r, nothingChanged, err, s.returnURL())
 		return
 	}
-	load := func(*view, context.Context) (any, error) { return report.page, err }
-	v.writePage(w, r, page{name: "job_action", load: load})
-}
-
-// jobReport is the response to an action: either a redirect, if all went as confirmed, or a page that says what didn't.
-type jobReport struct {
-	location string
-	page     *jobActionPage
-}
-
-func (v *view) runJobAction(r *http.Request, a *jobAction) (jobReport, error) {
-	counted, countErr := strconv.Atoi(r.PostFormValue("counted"))
-	asOf, timeErr := time.Parse(time.RFC3339Nano, r.PostFormValue("as-of"))
-	if countErr != nil || timeErr != nil || counted < 1 || asOf.IsZero() {
-		return jobReport{}, fmt.Errorf("%w: the form lacks the count of the jobs; go back and count them again", rheo.ErrInvalid)
-	}
-	s := parseJobSearch(v.Query)
-	plan, err := v.planJobs(r.Context(), a, &s, asOf)
+	outcome, err := v.applyPlan(ctx, a, &s, plan)
 	if err != nil {
-		return jobReport{}, err
+		v.serveFailure(w, r, "The action stopped after "+countOf(outcome.Changed, "job"), err, s.returnURL())
+		return
 	}
-	if plan.Count > counted {
-		page, err := v.confirmJobs(r.Context(), a)
-		if err != nil {
-			return jobReport{}, err
-		}
-		page.Warning = "Nothing was changed, because more jobs match than the " + formatNumber(counted) + " that you confirmed. This is the new count."
-		v.status = http.StatusConflict
-		return jobReport{page: page}, nil
+	var notes []string
+	if outcome.Changed > 0 && plan.ByStatus[jobs.Running] > 0 {
+		notes = append(notes, stillRunning)
 	}
-	outcome, err := v.applyPlan(r.Context(), a, &s, plan)
-	if err != nil {
-		return jobReport{}, fmt.Errorf("stopped after %s: %w", countOf(outcome.Changed, "job"), err)
-	}
-	left := describeSkipped(outcome.Skipped, counted-plan.Count)
-	hasRunning := plan.ByStatus[jobs.Running] > 0 && outcome.Changed > 0
 	filter, _, _ := v.parseJobFilter(&s) // planJobs has checked it
-	hasWaiting := a == &retryJobs && outcome.Changed > 0 && v.hasWaitingJobs(r.Context(), filter)
+	if outcome.Changed > 0 && a == &retryJobs && v.hasWaitingJobs(ctx, filter) {
+		notes = append(notes, waitingAgain)
+	}
+	left := describeSkipped(outcome.Skipped, gone)
 	if len(left) > 0 {
-		if hasRunning {
-			left = append(left, stillRunning)
-		}
-		if hasWaiting {
-			left = append(left, waitingAgain)
-		}
-		return jobReport{page: &jobActionPage{Title: a.describe(outcome.Changed), Texts: left, Back: s.returnURL(), Dismiss: "Continue"}}, nil
+		v.serveReport(w, r, http.StatusOK, &reportPage{Title: a.describe(outcome.Changed), Texts: append(left, notes...), Back: s.returnURL()})
+		return
 	}
 	next, q := s.returnPage()
-	q.Set("did", a.name)
-	q.Set("jobs", strconv.Itoa(outcome.Changed))
-	if hasRunning {
-		q.Set("running", "yes")
-	}
-	if hasWaiting {
-		q.Set("waiting", "yes")
-	}
-	return jobReport{location: next + "?" + q.Encode()}, nil
+	v.serveSuccess(w, r, t, strings.TrimSpace(a.describe(outcome.Changed)+". "+strings.Join(notes, " ")), next, q)
 }
 
-// applyPlan continues if the browser disconnects, as it does when a second click replaces the first request.
+// planCountedJobs selects those of the form's jobs that still match. gone is the number of the others.
+func (v *view) planCountedJobs(ctx context.Context, a *jobAction, s *jobSearch, counted string) (plan *jobs.Plan, gone int, err error) {
+	if counted == "" || len(counted)%jobHashLength != 0 {
+		return nil, 0, fmt.Errorf("%w: the form lacks the count of the jobs; go back and count them again", rheo.ErrInvalid)
+	}
+	left := make(map[string]int)
+	for i := 0; i < len(counted); i += jobHashLength {
+		left[counted[i:i+jobHashLength]]++
+	}
+	plan, err = v.planJobs(ctx, a, s, func(id string, version int64) bool {
+		hash := a.hashJob(id, version)
+		left[hash]--
+		return left[hash] >= 0
+	})
+	if err != nil {
+		return nil, 0, err
+	}
+	return plan, len(counted)/jobHashLength - plan.Count, nil
+}
+
 func (v *view) applyPlan(ctx context.Context, a *jobAction, s *jobSearch, plan *jobs.Plan) (jobs.Outcome, error) {
-	const patience = 10 * time.Minute
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
-	defer cancel()
 	outcome, err := plan.Apply(ctx)
 	v.reads.forget()
 	attrs := []slog.Attr{
@@ -269,7 +275,7 @@ func describeSkipped(skipped map[string]int, gone int) (sentences []string) {
 			sentences = append(sentences, "Jobs that were left because "+reason+": "+formatNumber(n)+".")
 		}
 	}
-	add(gone, "they had changed since the count, perhaps through an earlier click")
+	add(gone, "they had changed since the count")
 	for _, reason := range slices.Sorted(maps.Keys(skipped)) {
 		add(skipped[reason], reason)
 	}
@@ -282,19 +288,4 @@ func (a *jobAction) describe(changed int) string {
 		return "No job was " + a.past
 	}
 	return countVerb(int64(changed), "job", "was", "were") + " " + a.past
-}
-
-// describeJobAction is the part of view.Done for actions on jobs.
-func (v *view) describeJobAction(a *jobAction) string {
-	n, err := strconv.Atoi(v.Query.Get("jobs"))
-	if err != nil {
-		return ""
-	}
-	if v.Query.Get("running") == "yes" {
-		return a.describe(n) + ". " + stillRunning
-	}
-	if v.Query.Get("waiting") == "yes" {
-		return a.describe(n) + ". " + waitingAgain
-	}
-	return a.describe(n) + "."
 }

@@ -48,6 +48,9 @@ var pages = map[string]page{
 	"job":           {"job", true, (*view).loadJob},
 	retryJobs.name:  retryJobs.confirmationPage(),
 	cancelJobs.name: cancelJobs.confirmationPage(),
+
+	"scheduled-event": {"scheduled_event", false, (*view).loadScheduledEvent},
+	cancel:            {"confirm", false, (*view).confirmCancel},
 }
 
 // A view holds the state of one request for a page.

@@ -3,13 +3,10 @@ package dashboard
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net/url"
 	"strconv"
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/jobs"
 )
 
 // Scheduled events are not in the stream yet, so they need a page of their own. It lists them by due time, and warns if
@@ -19,6 +16,7 @@ type scheduledPage struct {
 	Title, Stream string
 	Info          scheduleInfo
 	Search        search
+	Name          string // the form's field besides those of Search
 	Rows          []scheduledRow
 	Pager         pager
 	Jobs          map[string]jobLink // by the event's ID
@@ -29,6 +27,7 @@ type scheduledRow struct {
 	eventRow
 	At        time.Time
 	Name      string
+	URL       string // the event's own page
 	CancelURL string // the confirmation page
 }
 
@@ -54,7 +53,7 @@ func (d *Dashboard) readScheduleInfo(ctx context.Context, stream string) (schedu
 }
 
 func (v *view) loadScheduled(ctx context.Context) (any, error) {
-	page := &scheduledPage{Title: "No scheduled events", Stream: v.Query.Get("stream"), Search: parseSearch(v.Query)}
+	page := &scheduledPage{Title: "No scheduled events", Stream: v.Query.Get("stream"), Search: parseSearch(v.Query), Name: v.Query.Get("name")}
 	var err error
 	page.Info, err = v.readScheduleInfo(ctx, page.Stream)
 	if err != nil || page.Info.Waiting == 0 {
@@ -64,6 +63,9 @@ func (v *view) loadScheduled(ctx context.Context) (any, error) {
 	number, _ := strconv.ParseInt(v.Query.Get("page"), 10, 32)
 	current := max(int(number), 1)
 	q := page.Search.query(page.Stream)
+	if page.Name != "" {
+		q.Set("name", page.Name)
+	}
 	skipped := (current - 1) * maxRows
 	pageURL := func(n int) string {
 		q.Set("page", strconv.Itoa(n))
@@ -107,55 +109,16 @@ func (d *Dashboard) readScheduled(ctx context.Context, page *scheduledPage, skip
 		if err != nil || len(rows) > maxRows {
 			return rows, err
 		}
-		if !matches(e.Event) {
+		if page.Name != "" && e.Name != page.Name || !matches(e.Event) {
 			continue
 		}
 		skip--
 		if skip < 0 {
 			e.Payload = d.showPayload(e.Event)
-			q := url.Values{"action": {cancel}, "stream": {page.Stream}, "key": {e.Key}, "name": {e.Name}, "list": {list}}
-			rows = append(rows, scheduledRow{newEventRow(e.Event, nil), e.At, e.Name, "confirm?" + q.Encode()})
+			q := scheduledID{page.Stream, e.Key, e.Name}.query()
+			q.Set("list", list)
+			rows = append(rows, scheduledRow{newEventRow(e.Event, nil), e.At, e.Name, "scheduled-event?" + q.Encode(), cancel + "?" + q.Encode()})
 		}
 	}
 	return rows, nil
-}
-
-func (v *view) confirmCancel(ctx context.Context, a action, s *selection) *confirmPage {
-	name := v.Query.Get("name")
-	key := s.Search.Key
-	q := s.query()
-	q.Set("name", name)
-	what := strconv.Quote(name)
-	var flags []string
-	if key != "" {
-		what += " of the key " + strconv.Quote(key)
-		flags = []string{"--key", key}
-	}
-	text := fmt.Sprintf(a.Explain, what)
-	if status := v.findJobStatus(ctx, s.Stream); status == jobs.Cancelled {
-		text += " Its job has already been cancelled."
-	} else if status != "" {
-		text += " Its job is cancelled too."
-	}
-	return &confirmPage{
-		Title: "Cancel this scheduled event?", Text: text, Button: "Cancel the event", IsFinal: true,
-		URL: cancel + "?" + q.Encode(), Command: v.Command(cancel, []string{s.Stream, name}, flags...), Back: s.returnURL(a),
-	}
-}
-
-// findJobStatus returns the status of the job whose scheduled event is named in the URL, or "" if none is known. The
-// name of a delayed job's event is its ID.
-func (v *view) findJobStatus(ctx context.Context, stream string) jobs.Status {
-	name := v.Query.Get("name")
-	links, _ := v.findScheduledJobs(ctx, stream, name)
-	return links[name].Status
-}
-
-// runCancel returns 1 if it cancelled the event, or 0 if the event was no longer scheduled.
-func (v *view) runCancel(ctx context.Context, s *selection) (int, error) {
-	cancelled, err := v.client.Stream(s.Stream).Cancel(ctx, s.Search.Key, v.Query.Get("name"))
-	if !cancelled {
-		return 0, err
-	}
-	return 1, err
 }

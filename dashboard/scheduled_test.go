@@ -36,10 +36,12 @@ func TestScheduledEvents(t *testing.T) {
 		b.see("scheduled?stream=orders&field=payload.note&op=%3D&value=secret", "No scheduled event matches")
 
 		question := findLink(b.see("scheduled?stream=orders&key=c-7"), "Cancel…")
-		for _, want := range []string{"1 scheduled event cancelled", "Nothing was cancelled"} {
-			if page := b.confirm(question, "rheo cancel orders reminder --key c-7<"); !strings.Contains(page, want) {
-				t.Errorf("the page does not say %q", want)
-			}
+		asked := b.see(question)
+		if page := b.confirm(question, "rheo cancel orders reminder --key c-7<"); !strings.Contains(page, "1 scheduled event cancelled") {
+			t.Error("the page does not report the cancellation")
+		}
+		if page := b.submit(asked, "").Body.String(); !strings.Contains(page, "Nothing was cancelled") {
+			t.Errorf("an outdated form: %s", page)
 		}
 		if w := b.send(http.MethodPost, "cancel?stream=orders&key=c-8&name=", "User", "nadia"); w.Code != http.StatusBadRequest {
 			t.Errorf("without a name: status %d", w.Code)

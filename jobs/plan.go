@@ -9,6 +9,7 @@ import (
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -106,7 +107,8 @@ func (s *selection) planCancel(ctx context.Context, withScheduled bool) (*Plan, 
 				return nil, err
 			}
 			isRepeated := r.ID != "" && isCounted[r.ID]
-			if !isRepeated && (r.Sequence == 0 || !isNewer(r)) { // a scheduled event doesn't say when it was added
+			isLate := r.Sequence != 0 && isNewer(r) // a scheduled event doesn't say when it was added
+			if !isRepeated && !isLate && storehook.PassesJobCheck(ctx, r.ID, r.Version) {
 				p.add(r)
 				p.rowless = append(p.rowless, r)
 				isCounted[r.ID] = true
@@ -117,7 +119,7 @@ func (s *selection) planCancel(ctx context.Context, withScheduled bool) (*Plan, 
 		if err != nil {
 			return nil, err
 		}
-		if !isNewer(r) && !isCounted[r.ID] {
+		if !isNewer(r) && !isCounted[r.ID] && storehook.PassesJobCheck(ctx, r.ID, r.Version) {
 			p.addRow(r)
 		}
 	}
@@ -145,7 +147,8 @@ func (s *selection) planRetry(ctx context.Context) (*Plan, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !r.IsErased && (s.filter.AsOf.IsZero() || r.UpdatedAt <= s.filter.AsOf.UnixMicro()) {
+		hasChanged := !s.filter.AsOf.IsZero() && r.UpdatedAt > s.filter.AsOf.UnixMicro()
+		if !r.IsErased && !hasChanged && storehook.PassesJobCheck(ctx, r.ID, r.Version) {
 			p.addRow(r)
 		}
 	}

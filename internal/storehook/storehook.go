@@ -39,6 +39,8 @@ type Funcs[Client, Store, Group, GroupInfo, Delivery, PendingEvent, DeadLetter, 
 	RetryNow func(g *Group, ctx context.Context, events ...PendingEvent) (int, error)
 	// EndKeyThrottle is the second half of rheo.Group.RetryKeyNow.
 	EndKeyThrottle func(g *Group, ctx context.Context, key string) (wasThrottled bool, err error)
+	// CancelVersion is like rheo.Stream.Cancel, but does nothing unless the scheduled event still has this version.
+	CancelVersion func(c *Client, ctx context.Context, stream, key, name, version string) (bool, error)
 
 	// SimulateProcess makes a client behave as if it were in a separate process. Only tests use it.
 	SimulateProcess func(c *Client)

@@ -30,7 +30,7 @@ func TestRetryMatchingJobs(t *testing.T) {
 		// The jobs match the search again once they have finished, and another instance knows nothing of the first click.
 		q.finish()
 		q.expectStatus(jobs.Succeeded, ids...)
-		q.startSite().confirm(question).shows(http.StatusOK, "No job was queued", "left because they had changed since the count", "click: 2.")
+		q.startSite().confirm(question).shows(http.StatusConflict, "already been sent")
 		q.expectStatus(jobs.Succeeded, ids...)
 		if runs := q.countRuns("customer-1"); runs != 2 {
 			q.Errorf("the job has run %d times", runs)
@@ -48,8 +48,8 @@ func TestCancelMatchingJobs(t *testing.T) {
 		question := s.get("jobs"+ofAcme).follow("Cancel all that match…").shows(http.StatusOK, "Cancel 2 jobs?")
 		q.finish()
 		uncounted := q.insert(newExport("acme", export{Customer: 4}), time.Hour)
-		s.confirm(question).shows(http.StatusOK, "1 job was cancelled", "left because they had changed", "click: 1.")
-		s.confirm(question).shows(http.StatusOK, "No job was cancelled")
+		s.confirm(question).shows(http.StatusOK, "1 job was cancelled", "left because they had changed since the count: 1.")
+		s.confirm(question).shows(http.StatusConflict, "already been sent")
 		q.expectStatus(jobs.Succeeded, finishing)
 		q.expectStatus(jobs.Cancelled, delayed)
 		q.expectStatus(jobs.Queued, other, uncounted)
@@ -62,9 +62,9 @@ func TestMoreJobsThanCounted(t *testing.T) {
 		ids := []string{q.insert(newExport("acme", export{Customer: 1}), 0), q.insert(newExport("acme", export{Customer: 2}), 0)}
 		s := q.startSite()
 		_, fields := s.get("cancel-jobs?key=customer-1").readForm()
-		again := s.send(http.MethodPost, "cancel-jobs"+ofAcme, fields, nil).shows(http.StatusConflict, "Nothing was changed", "Cancel 2 jobs?")
-		q.expectStatus(jobs.Queued, ids...)
-		s.confirm(again).shows(http.StatusOK, "2 jobs were cancelled.")
+		s.send(http.MethodPost, "cancel-jobs"+ofAcme, fields, nil).shows(http.StatusOK, "1 job was cancelled.")
+		q.expectStatus(jobs.Queued, ids[1])
+		s.confirm(s.get("cancel-jobs"+ofAcme)).shows(http.StatusOK, "1 job was cancelled.")
 		s.get("cancel-jobs"+ofAcme).shows(http.StatusOK, "No job to cancel").hides(`method="post"`)
 	})
 }
@@ -76,7 +76,7 @@ func TestRefusedJobActions(t *testing.T) {
 	s := q.startSite()
 	action, fields := s.get("cancel-jobs?stream=exports").readForm()
 	s.send(http.MethodPost, action, nil, nil).shows(http.StatusBadRequest, "count them again")
-	s.send(http.MethodPost, "cancel-jobs", fields, nil).shows(http.StatusBadRequest, "no job is selected")
+	s.send(http.MethodPost, "cancel-jobs", fields, nil).shows(http.StatusBadRequest, "No job is selected")
 	s.send(http.MethodPost, action+"&error=refused", fields, nil).shows(http.StatusBadRequest)
 	s.send(http.MethodPost, action, fields, http.Header{"Sec-Fetch-Site": {"cross-site"}}).shows(http.StatusForbidden, "another website")
 

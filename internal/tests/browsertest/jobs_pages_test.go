@@ -189,7 +189,7 @@ func TestMaskedJobs(t *testing.T) {
 		if got := s.get("jobs?field=payload.email&op==&value=***").listJobs(); !slices.Equal(got, ids[:1]) {
 			q.Errorf("the masked value finds %q", got)
 		}
-		form := url.Values{"counted": {"5"}, "as-of": {time.Now().Format(time.RFC3339Nano)}}
+		form := url.Values{"counted": {"some-job"}}
 		for _, action := range []string{"retry-jobs", "cancel-jobs"} {
 			s.get(action+guess).shows(http.StatusBadRequest, "cannot select jobs by them")
 			s.send(http.MethodPost, action+guess, form, nil).shows(http.StatusBadRequest, "cannot select jobs by them")

@@ -307,7 +307,7 @@ var (
 	tags        = regexp.MustCompile(`<[^>]*>`)
 	jobLinks    = regexp.MustCompile(`<a href="job\?id=([^"]*)"`)
 	postForm    = regexp.MustCompile(`<form method="post" action="([^"]*)"`)
-	hiddenField = regexp.MustCompile(`<input type="hidden" name="(counted|as-of)" value="([^"]*)"`)
+	hiddenField = regexp.MustCompile(`<input type="hidden" name="([^"]*)" value="([^"]*)"`)
 )
 
 func (r *response) text() string { return html.UnescapeString(tags.ReplaceAllString(r.body, "")) }

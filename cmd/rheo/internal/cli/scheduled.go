@@ -72,12 +72,13 @@ func (p *eventPrinter) printScheduled(e *rheo.ScheduledEvent) error {
 	return p.printRow(titles, eventRow{first, e.Type, e.Key, e.Name, string(e.Payload)})
 }
 
-const cancelHelp = `Removes a scheduled event, so that it is never appended. "rheo scheduled" shows
+const cancelHelp = `Removes a scheduled event before it is appended. "rheo scheduled" shows
 the names. Each key has its own names, so pass --key if the event has one. If
 the name is the ID of the event, as it is by default, you can leave it out.
 
 If the event belongs to a delayed job, this cancels the job. To cancel other
-jobs, use "rheo jobs cancel".
+jobs, use "rheo jobs cancel". Cancelling does not stop a running Repeat, which
+appends its next occurrence anyway.
 
 The exit code is 1 if no such event is scheduled, for example because it has
 already been appended.`
