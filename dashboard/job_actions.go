@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storehook"
@@ -56,15 +57,15 @@ const (
 
 var jobActions = map[string]*jobAction{retryJobs.name: &retryJobs, cancelJobs.name: &cancelJobs}
 
-// jobActionPage is the confirmation.
-type jobActionPage struct {
-	Title       string
-	Texts       []string
-	Button, URL string // empty if there is nothing to confirm
-	Fields      url.Values
-	IsFinal     bool
-	Command     string
-	Back        string
+// questionPage is the confirmation of an action on jobs or on a scheduled event.
+type questionPage struct {
+	Title         string
+	Texts         []string
+	Button, URL   string // empty if there is nothing to confirm
+	Fields        url.Values
+	IsFinal       bool
+	Command       string
+	Back, Dismiss string
 }
 
 const (
@@ -119,13 +120,14 @@ func (v *view) planJobs(ctx context.Context, a *jobAction, s *jobSearch, check s
 
 func (a *jobAction) confirmationPage() page {
 	load := func(v *view, ctx context.Context) (any, error) { return v.confirmJobs(ctx, a) }
-	return page{name: "job_action", load: load}
+	return page{name: "question", load: load}
 }
 
-func (v *view) confirmJobs(ctx context.Context, a *jobAction) (*jobActionPage, error) {
+func (v *view) confirmJobs(ctx context.Context, a *jobAction) (*questionPage, error) {
 	s := parseJobSearch(v.Query)
-	page := &jobActionPage{Back: s.returnURL(), IsFinal: a.isFinal}
+	page := &questionPage{Back: s.returnURL(), Dismiss: "Back", IsFinal: a.isFinal}
 	s.search = s.withFixedTimes()
+	asOf := time.Now().UTC().Format(time.RFC3339Nano)
 	var counted strings.Builder
 	plan, err := v.planJobs(ctx, a, &s, func(id string, version int64) bool {
 		counted.WriteString(a.hashJob(id, version))
@@ -139,7 +141,7 @@ func (v *view) confirmJobs(ctx context.Context, a *jobAction) (*jobActionPage, e
 		page.Texts = []string{a.none}
 		return page, nil
 	}
-	page.Command = v.jobCommand(a.command, &s)
+	page.Command = v.jobCommand(a.command, &s, "--as-of", asOf)
 	if plan.Count > maxCountedJobs {
 		page.Title = "Too many jobs to " + strings.ToLower(a.verb) + " here"
 		page.Texts = []string{"The search selects " + countOf(plan.Count, "job") + ". Narrow it, or use the command."}

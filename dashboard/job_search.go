@@ -130,7 +130,7 @@ func (d *Dashboard) findJobs(ctx context.Context, s *jobSearch, cursor string) (
 
 // jobCommand returns the command "jobs", "jobs retry" or "jobs cancel" for a search, or "" if no command can select the
 // same jobs.
-func (v *view) jobCommand(name string, s *jobSearch) string {
+func (v *view) jobCommand(name string, s *jobSearch, more ...string) string {
 	if v.searchesShownPayload(&s.search) {
 		return ""
 	}
@@ -147,7 +147,7 @@ func (v *view) jobCommand(name string, s *jobSearch) string {
 	for _, status := range s.statuses() {
 		flags = append(flags, "--status", string(status))
 	}
-	flags = append(flags, s.flags()...)
+	flags = slices.Concat(flags, s.flags(), more)
 	if name == "jobs" && slices.Contains([]string{"show", "retry", "cancel"}, s.Stream) { // it would be read as a subcommand
 		return v.Command(name, nil, append(flags, "--", s.Stream)...)
 	}

@@ -50,7 +50,7 @@ var pages = map[string]page{
 	cancelJobs.name: cancelJobs.confirmationPage(),
 
 	"scheduled-event": {"scheduled_event", false, (*view).loadScheduledEvent},
-	cancel:            {"confirm", false, (*view).confirmCancel},
+	cancel:            {"question", false, (*view).confirmCancel},
 }
 
 // A view holds the state of one request for a page.

@@ -127,8 +127,8 @@ func (v *view) confirmCancel(ctx context.Context) (any, error) {
 		text += " Its job is cancelled too."
 		fields.Set("job", e.ID)
 	}
-	return &confirmPage{
-		Title: "Cancel this scheduled event?", Text: text, Button: "Cancel the event", Dismiss: "Keep it", IsFinal: true, Fields: fields,
+	return &questionPage{
+		Title: "Cancel this scheduled event?", Texts: []string{text}, Button: "Cancel the event", Dismiss: "Keep it", IsFinal: true, Fields: fields,
 		URL: cancel + "?" + v.Query.Encode(), Command: v.Command(cancel, []string{id.stream, id.name}, flags...),
 		Back: "scheduled?" + v.scheduledList().Encode(),
 	}, nil

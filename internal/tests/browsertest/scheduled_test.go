@@ -127,7 +127,7 @@ func TestCancelEventOfUniqueJob(t *testing.T) {
 	onSQLStores(t, func(q *queue) {
 		s := q.startSite()
 		for range 2 {
-			id, isNew, err := q.table.InsertUnique(q.Context(), newExport("acme", export{Customer: 1}), time.Hour)
+			id, isNew, err := q.table.Insert(q.Context(), jobs.Unique(newExport("acme", export{Customer: 1})), time.Hour)
 			if err != nil || !isNew {
 				q.Fatalf("the cancelled job keeps its twin out: %v", err)
 			}
