@@ -25,7 +25,7 @@ const maxJobCount = 10_000
 type jobsPage struct {
 	Title   string
 	Search  jobSearch
-	Mistake string   // why the search is not valid
+	Mistake string   // why the search is not valid, unless a field of the form says so
 	Streams []string // the choices for the queue
 	Classes []string // the priority classes that the chosen queue includes
 	Groups  []string // the choices for the group, if the queue has several
@@ -77,6 +77,9 @@ func (v *view) loadJobs(ctx context.Context) (any, error) {
 	defer cancel()
 	page := &jobsPage{Title: "Jobs", Search: parseJobSearch(v.Query)}
 	page.listQueues(v.Progress)
+	if !v.checkSearch(&page.Search.search) {
+		return page, nil
+	}
 	err := v.listJobs(ctx, page)
 	if errors.Is(err, rheo.ErrInvalid) || errors.Is(err, rheo.ErrNotFound) {
 		page.Mistake = describeMistake(err)
@@ -93,6 +96,8 @@ func (v *view) loadJobs(ctx context.Context) (any, error) {
 	}
 	return page, v.countJobs(ctx, page)
 }
+
+func (p *jobsPage) IsValid() bool { return p.Mistake == "" && p.Search.IsValid() }
 
 // describeMistake leaves out the start of an error, which names the call and the kind of error.
 func describeMistake(err error) string {

@@ -60,6 +60,9 @@ func (v *view) loadScheduled(ctx context.Context) (any, error) {
 		return page, err
 	}
 	page.Title = countOf(page.Info.Waiting, "scheduled event")
+	if !v.checkSearch(&page.Search) {
+		return page, nil
+	}
 	number, _ := strconv.ParseInt(v.Query.Get("page"), 10, 32)
 	current := max(int(number), 1)
 	q := page.Search.query(page.Stream)

@@ -57,11 +57,12 @@ func TestCancelRescheduledEvent(t *testing.T) {
 		b.doubleClick("Cancel the event")
 		b.see("1 scheduled event cancelled", "No scheduled event matches")
 
+		s.get("scheduled?stream=exports&since=teatime").shows(http.StatusBadRequest, "teatime", "Events since").hides("matches")
 		question := s.get("scheduled?stream=exports&key=ada&name=trial").follow("Cancel…")
-		done := s.confirm(question).shows(http.StatusOK, "1 scheduled event cancelled")
+		s.confirm(question).shows(http.StatusOK, "1 scheduled event cancelled")
 		q.scheduleNamed("ada", "trial", strings.Repeat("long ", 10_000)+"end")
 		q.startSite().confirm(question).shows(http.StatusConflict, "already been sent")
-		done.get("scheduled?stream=exports").follow("<bdi>trial").hides("long end").follow("See all").shows(http.StatusOK, "long end")
+		q.startSite().get("scheduled?stream=exports").follow("<bdi>trial").hides("long end").follow("See all").shows(http.StatusOK, "long end")
 		if n := q.countScheduled(); n != 1 {
 			q.Errorf("%d events are scheduled", n)
 		}
