@@ -34,7 +34,7 @@ func TestPages(t *testing.T) {
 		b.fill()
 		b.pass(8 * time.Minute)
 		b.see("", "2 groups need attention", "keeps failing on 1 event", "card service is down",
-			"has 5 dead letters, 5 of them from the last 24 hours", "no address for …", "has no consumer", `<span class="n">5</span>`)
+			"has 5 dead letters from the last 24 hours", "no address for …", "has no consumer", `<span class="n">5</span>`)
 		b.see("stream?stream=orders", "OrderPlaced", "customer-19", "rheo query orders", "<dd>20</dd>")
 		b.see("stream?stream=orders&type=Other", "No event matches")
 		b.see("stream?stream=orders&field=payload.total&op=%3E%3D&value=19", "customer-19",

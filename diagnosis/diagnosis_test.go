@@ -130,7 +130,7 @@ func TestHistory(t *testing.T) {
 func TestDeadLetterThatComesBetweenTwoReads(t *testing.T) {
 	t.Parallel()
 	s := State{Now: now, Group: rheo.GroupInfo{HasConsumers: true, DeadLetters: 12}, DeadLetters: make([]rheo.DeadLetter, 13)}
-	if got := Diagnose(&s).Findings[0].Summary; !strings.HasPrefix(got, "has 13 dead letters, 13 of them") {
+	if got := Diagnose(&s).Findings[0].Summary; !strings.HasPrefix(got, "has 13 dead letters from") {
 		t.Errorf("the group %s", got)
 	}
 }

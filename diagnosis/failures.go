@@ -178,12 +178,11 @@ func (d *diagnosis) describeFailing(failing []*rheo.PendingEvent) (intro, reason
 		return intro, reason
 	}
 	e := failing[0]
+	// We don't know how many attempts are left. A policy or a missing handler can end them before the group's
+	// MaxAttempts, and the store records neither.
 	intro = fmt.Sprintf("Event %.60q failed on attempt %d", e.ID, e.Attempts)
-	if most := d.g.Config.MaxAttempts; most > 0 {
-		intro += fmt.Sprintf(" of %d", most)
-	}
 	if wait := e.Until.Sub(d.Now); e.Consumer == "" && wait >= time.Second {
-		intro += " and will be retried in " + wording.Duration(wait)
+		intro += " and is due for a retry in " + wording.Duration(wait)
 	}
 	return intro + ":", reasons.Headline(e.LastError)
 }
@@ -234,12 +233,8 @@ func (d *diagnosis) checkDeadLetters() {
 	}
 	switch {
 	case len(d.DeadLetters) > 0:
-		recent := wording.Number(len(d.DeadLetters))
-		if d.MoreDeadLetters {
-			recent = "at least " + recent
-		}
 		f.Severity = Warning
-		f.Summary += ", " + recent + " of them from the last 24 hours"
+		f.Summary += d.describeRecentLetters(total)
 		f.Detail, f.Error = describeLetters(d.DeadLetters)
 		if d.MoreDeadLetters {
 			f.Detail = joinSentences(describeSample(len(d.DeadLetters)), f.Detail)
@@ -251,6 +246,17 @@ func (d *diagnosis) checkDeadLetters() {
 		}
 	}
 	d.add(f)
+}
+
+func (d *diagnosis) describeRecentLetters(total int64) string {
+	recent := wording.Number(len(d.DeadLetters))
+	switch {
+	case int64(len(d.DeadLetters)) == total:
+		return " from the last 24 hours"
+	case d.MoreDeadLetters:
+		recent = "at least " + recent
+	}
+	return ", " + recent + " of them from the last 24 hours"
 }
 
 func (d *diagnosis) checkMissed() {

@@ -25,8 +25,8 @@ func (d *diagnosis) checkKeyPauses() {
 func (d *diagnosis) describeKeyPauses(paused []rheo.Limit) Finding {
 	first := &paused[0]
 	f := Finding{
-		Cause: KeyPaused, Severity: Warning, Summary: reasons.DescribeLimits(paused, &d.g.Config),
-		Detail: fmt.Sprintf("The reason for %.60q is %.200q. %s", first.Key, first.Reason, d.describeKeyWaits()),
+		Cause: KeyPaused, Severity: Warning, Summary: d.summarizeLimits(paused),
+		Detail: fmt.Sprintf("The reason for %s is %.200q. %s", wording.QuoteKey(first.Key), first.Reason, d.describeKeyWaits()),
 		Advice: "To resume the key now:", Command: d.commandToResume(first.Key),
 	}
 	if first.Key == wording.ErasedKey {
@@ -46,6 +46,9 @@ func (d *diagnosis) commandToResume(key string) *Command {
 
 // describeKeyWaits gives a count for the whole group, because the store does not count waiting events per key.
 func (d *diagnosis) describeKeyWaits() string {
+	if d.g.Config.Ordering == rheo.OrderingPartition {
+		return joinSentences(partitionsWait, d.describeUnfinished())
+	}
 	if d.g.WaitingForKey == 0 {
 		return "Other keys are not affected."
 	}
@@ -63,7 +66,7 @@ func (d *diagnosis) checkThrottles() {
 	}
 	first := &throttles[0] // the group-wide throttle if there is one, or else the longest
 	f := Finding{
-		Cause: Throttled, Severity: Info, Summary: reasons.DescribeLimits(throttles, &d.g.Config),
+		Cause: Throttled, Severity: Info, Summary: d.summarizeLimits(throttles),
 		Detail: "A handler has asked to wait until " + d.formatTime(first.Until) + ".",
 		Advice: "The throttle expires by itself. If the service is accepting requests again, you can end it now:", Command: d.command("group resume"),
 	}
@@ -75,6 +78,7 @@ func (d *diagnosis) checkThrottles() {
 		f.Detail = joinSentences(f.Detail+" "+d.describeWaiting(), d.describeLastProgress())
 		f.Advice = "Find out why the service keeps refusing requests, and set a Rate or MaxConcurrent that it accepts. Then end the throttle:"
 	}
+	f.Detail = joinSentences(f.Detail, d.describeOtherKeys(throttles))
 	if d.waitsAgain() {
 		f.Severity = Warning
 	}
@@ -124,6 +128,7 @@ func (d *diagnosis) checkRates() {
 		return
 	}
 	f.Summary = reasons.DescribeLimits(rates, &d.g.Config)
+	f.Detail = joinSentences(f.Detail, d.describeOtherKeys(rates))
 	if !d.mayAddLoad() {
 		f.Advice = ""
 		f.Command = nil

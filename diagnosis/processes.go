@@ -140,7 +140,7 @@ func (d *diagnosis) describeOldestCall() string {
 	if e := d.OldestCall; e != nil {
 		event = fmt.Sprintf("event %.60q", e.ID)
 		if e.Key != "" {
-			event += fmt.Sprintf(" with the key %.60q", e.Key)
+			event += " with the key " + wording.QuoteKey(e.Key)
 		}
 	}
 	return fmt.Sprintf("The oldest call has been running for %s. It is handling %s in %s.", wording.Duration(c.OldestCall), event, d.nameProcesses(owners[0]))

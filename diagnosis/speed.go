@@ -140,7 +140,7 @@ func (d *diagnosis) checkSpeed() {
 	}
 	key, share := d.findBusiestKey()
 	if key != "" {
-		f.Detail += fmt.Sprintf(" In a sample, the key %.60q has about %.0f%% of the backlog.", key, 100*share)
+		f.Detail += fmt.Sprintf(" In a sample, the key %s has about %.0f%% of the backlog.", wording.QuoteKey(key), 100*share)
 	}
 	switch {
 	case len(d.obstacles) > 0 && key == "" && f.Severity == Info:

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/rheo-go/rheo"
@@ -28,8 +29,10 @@ func (d *diagnosis) judgeWork() (Severity, string) {
 		return "", "There is not enough information to tell whether the group is making progress."
 	case d.isOverdue():
 		return "", "The group is behind, but making progress."
+	case d.g.Paused != "":
+		return "", "The group is paused, so its events are not being delivered."
 	}
-	return "", "No work is overdue."
+	return "", cmp.Or(d.describeStoppedPartitions(), "No work is overdue.")
 }
 
 func (d *diagnosis) isOverdue() bool {

@@ -79,7 +79,7 @@ func TestDoctor(t *testing.T) {
 		contains(s.t, found.expect(database.Warning, "groups", "bank is down").Command, "group resume orders billing")
 		found.expect(database.Warning, "retention", "orders keeps 900 events beyond its limit, because the group billing")
 		found.expect(database.Warning, "partitions", `100% of the events. The key "acme" has 200 of its latest 200`)
-		letters := found.expect(database.Warning, "dead letters", "n/g has 1 dead letter, 1 of them from the last 24 hours")
+		letters := found.expect(database.Warning, "dead letters", "n/g has 1 dead letter from the last 24 hours")
 		contains(s.t, letters.Command, "dead-letters n g")
 
 		_, advised, _ := strings.Cut(found.expect(database.Note, "retention", "n has 1 event and no limit").Command, quoteWord(s.store))
