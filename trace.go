@@ -261,7 +261,7 @@ func (t *tracer) findMatches(ctx context.Context, text string) error {
 	byKey = slices.CompactFunc(byKey, func(a, b Event) bool { return compareTraced(&a, &b) == 0 })
 	if len(byKey) > t.options.Limit {
 		byKey = byKey[:t.options.Limit]
-		t.noteCut("More events have this key. These are the latest %d.", t.options.Limit)
+		t.noteCut("%s These are the latest %d.", wording.MoreWithKey, t.options.Limit)
 	}
 	for _, e := range slices.Concat(byID, byKey) {
 		t.addEvent(&e).IsMatch = true

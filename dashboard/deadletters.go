@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/timing"
@@ -36,21 +37,39 @@ type groupLetters struct {
 	total int64 // all of the group's dead letters, matching or not
 }
 
-// findLetters reads the dead letters of the group named in the URL, or else of all groups. If a group can't be read in
-// time, its result has isCut set.
+// listNamedGroups returns the group that the URL names, the groups of its stream if it names only that, or else all
+// groups.
+func (v *view) listNamedGroups(ctx context.Context) (groups []rheo.GroupInfo, err error) {
+	id := v.groupID()
+	if id.Group != "" {
+		g, err := v.findGroup(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		return []rheo.GroupInfo{*g}, nil
+	}
+	if id.Stream != "" && v.Progress.findStream(id.Stream) == nil {
+		return nil, fmt.Errorf("%w: there is no stream %.100q; the overview lists all streams", rheo.ErrNotFound, id.Stream)
+	}
+	for _, stream := range v.Progress.Streams {
+		if id.Stream == "" || id.Stream == stream.Name {
+			groups = append(groups, stream.Groups...)
+		}
+	}
+	return groups, nil
+}
+
+// findLetters reads the dead letters of the groups that the URL names. If a group can't be read in time, its result has
+// isCut set.
 func (v *view) findLetters(ctx context.Context, read func(context.Context, *rheo.GroupInfo) (foundLetters, error)) ([]groupLetters, error) {
 	if v.StoreError != nil {
 		return nil, v.StoreError
 	}
-	only := v.groupID()
-	var groups []rheo.GroupInfo
-	for _, stream := range v.Progress.Streams {
-		for _, g := range stream.Groups {
-			if g.DeadLetters > 0 && (only.Stream == "" || only == groupID{g.Stream, g.Name}) {
-				groups = append(groups, g)
-			}
-		}
+	groups, err := v.listNamedGroups(ctx)
+	if err != nil {
+		return nil, err
 	}
+	groups = slices.DeleteFunc(groups, func(g rheo.GroupInfo) bool { return g.DeadLetters == 0 })
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	all := make([]groupLetters, len(groups))
@@ -91,13 +110,13 @@ func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page := &deadLettersPage{
-		Title: "No dead letters", Text: "No group has given up on an event. If one does, the event will appear here with its error.",
+	id := v.groupID()
+	page := &deadLettersPage{Title: "No dead letters"}
+	page.Form.groupID = id
+	if id.Stream != "" {
+		page.Title += " in " + cmp.Or(id.Group, id.Stream)
 	}
-	page.Form.groupID = v.groupID()
-	if page.Form.Group != "" {
-		page.Text = page.Form.Group + " has not given up on an event. If it does, the event will appear here with its error."
-	}
+	page.Text = "When " + cmp.Or(id.Group, "a group") + " gives up on an event, the event stays here until you redrive or discard it."
 	var all []failure
 	total := int64(0)
 	for _, g := range groups {
@@ -124,7 +143,10 @@ func (v *view) loadDeadLetters(ctx context.Context) (any, error) {
 	}
 	reasons, page.MoreReasons = limitReasons(reasons)
 	page.Reasons = v.showDeadLetters(reasons)
-	page.Event, err = v.selectFailure(ctx, page.Reasons, groupID{v.Query.Get("of-stream"), v.Query.Get("of-group")})
+	for _, r := range page.Reasons {
+		dropInexactCommands(r.Actions, r.groupID, groups)
+	}
+	page.Event, err = v.selectFailure(ctx, page.Reasons, cmp.Or(groupID{v.Query.Get("of-stream"), v.Query.Get("of-group")}, id))
 	if err != nil {
 		page.Warning += unreadEvent
 	} else {
@@ -170,6 +192,17 @@ func (v *view) offerRepairs(s selection, letters []failure) []offer {
 		trial = findEarliest(letters)
 	}
 	return append([]offer{offerTrial(g, s, trial)}, offers...)
+}
+
+// dropInexactCommands removes the offers' commands if not all dead letters of group id were read, because a command
+// would also select the others.
+func dropInexactCommands(offers []offer, id groupID, groups []groupLetters) {
+	if !slices.ContainsFunc(groups, func(g groupLetters) bool { return g.groupID == id && g.isCut }) {
+		return
+	}
+	for i := range offers {
+		offers[i].Command = ""
+	}
 }
 
 // deadLetterURL returns the URL of the current page with f selected.

@@ -39,7 +39,7 @@ func (d *Dashboard) deadLetters(ctx context.Context, id groupID, s *search) (fou
 			if err != nil || len(all) == maxDeadLetters {
 				return foundLetters{failures: all, isCut: true}, ignoreTimeout(err, len(all))
 			}
-			if !matches(letter.Event) || s.Error != "" && !reasons.Contains(letter.Reason, s.Error) {
+			if !matches(letter.Event) || s.Error != "" && !reasons.ContainsFold(letter.Reason, s.Error) {
 				continue
 			}
 			if len(all) > 0 && all[len(all)-1].Error == letter.Reason { // share one copy of a repeated stack trace

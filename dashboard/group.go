@@ -3,6 +3,7 @@ package dashboard
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -26,7 +27,7 @@ type groupPage struct {
 	Strips      []strip // the partitions that get a large diagram
 	All         []strip // small diagrams of all partitions; empty if Strips has them all
 	Hidden      int     // the number of partitions without a diagram
-	Keys        keyRows
+	Keys        keyList
 	HandlerTime time.Duration // 0 if no process has reported it
 	Consumers   []processRow
 	Work        []workRow
@@ -49,7 +50,7 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	var pendingErr error
 	var reading sync.WaitGroup
 	reading.Go(func() { pending, pendingErr = v.pendingEvents(ctx, g) })
-	states, err := v.readStates(ctx, id.Stream+"\n"+id.Group, *g)
+	states, err := v.readStates(ctx, g.ID+" "+id.Stream+"\n"+id.Group, *g)
 	reading.Wait()
 	if err != nil {
 		return nil, err
@@ -73,20 +74,22 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	page.Consumers = v.listProcesses(g, pending)
 	page.Work = v.listWork(id, pending)
 	retries := retriesOf(id, pending)
-	page.Keys = mergeKeys(v.listLimits(g, state.Limits), v.listFailing(g, pending, report.MayGiveUp), findBusyKeys(pending))
+	page.Keys, err = v.listKeys(ctx, g, state.Limits, pending, report.MayGiveUp)
+	if err != nil {
+		return nil, err
+	}
 	page.HandlerTime = cmp.Or(g.Sample(state.Now).HandlerTime, v.readHandlerTimes()[id])
 	if len(retries) > 0 {
 		page.Actions = append(page.Actions, v.offerRetryNow(g, pending, state.Limits)...)
 		reasons, more := limitReasons(groupReasons(retries))
 		page.Retries = v.showRetries(reasons, report.MayGiveUp)
 		page.MoreReasons = more
-		page.Event, err = v.selectFailure(ctx, page.Retries, id)
-		if err != nil {
-			page.Warning = unreadEvent
-		}
+	}
+	page.Event, err = v.selectFailure(ctx, page.Retries, id)
+	if err != nil {
+		page.Warning = cmp.Or(page.Warning, unreadEvent)
 	}
 	if page.Event != nil {
-		page.Event.MaxAttempts = max(0, g.Config.MaxAttempts)
 		isOutage := slices.ContainsFunc(page.Problems, func(p problem) bool { return p.Cause == diagnosis.AllFailing })
 		if isOutage && v.Query.Get("event") == "" {
 			// The event is only shown as an example of the outage, so don't suggest giving up on it.
@@ -94,8 +97,7 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 		}
 	}
 	page.Actions = append(page.Actions, v.offerPause(g), v.offerPauseOfKey(id), offer{
-		Label: "Replay…", URL: "replay?" + id.query().Encode(), Why: "To deliver events again, for example those of the last hour",
-		Command: v.Command("replay", []string{id.Stream, id.Group}, "--since", "1h"), CanClick: true, IsPage: true,
+		Label: "Replay…", URL: "replay?" + id.query().Encode(), CanClick: true, IsPage: true,
 	})
 	return page, nil
 }
@@ -105,6 +107,9 @@ func (v *view) findGroup(ctx context.Context, id groupID) (*rheo.GroupInfo, erro
 		return g, nil
 	}
 	g, err := v.group(id).Info(ctx) // the group is either new or missing, and Info tells which
+	if errors.Is(err, rheo.ErrNotFound) {
+		return nil, fmt.Errorf("%w: there is no group %.100q in a stream %.100q; the overview lists all groups", rheo.ErrNotFound, id.Group, id.Stream)
+	}
 	return &g, err
 }
 
@@ -130,10 +135,11 @@ func describeGroup(g *rheo.GroupInfo, problems []problem, keepsUp bool) (title, 
 
 func describeSettings(g *rheo.GroupInfo) string {
 	c := &g.Config
-	text := fmt.Sprintf("A failed event is retried after %s, with exponential backoff up to %s.",
+	text := fmt.Sprintf("By default, a failed event is retried after %s, with exponential backoff up to %s.",
 		formatDelay(c.MinRetryDelay), formatDelay(c.MaxRetryDelay))
 	if c.MaxAttempts > 0 {
-		text += " It becomes a dead letter after " + countOf(c.MaxAttempts, "attempt") + "."
+		text += " It becomes a dead letter after " + countOf(c.MaxAttempts, "attempt") +
+			", or sooner because of a policy, a rejection or a missing handler."
 	}
 	if c.Ordering == rheo.OrderingPartition {
 		text += " Each partition is handled in order."

@@ -121,7 +121,7 @@ func TestKeyBehindPutOff(t *testing.T) {
 		b.consume(group, func(context.Context, *rheo.Delivery) error { return rheo.Release(time.Hour) })
 		b.pass(time.Minute)
 		b.see(billingPage, "1</b> waiting for a retry or a delay", "2</b> waiting for their key", "0</b> not reached",
-			"Event 1</a> is deferred and will be redelivered in")
+			"Event 1</a> is deferred and due again in")
 	})
 }
 

@@ -2,7 +2,6 @@ package dashboard
 
 import (
 	"context"
-	"fmt"
 	"net/url"
 	"slices"
 	"strconv"
@@ -32,14 +31,13 @@ type lettersPage struct {
 
 type link struct{ Text, URL string }
 
-type pager struct {
-	Text                        string
-	First, Previous, Next, Last string // URLs; empty if there is no such page
-}
-
 func (v *view) loadLetters(ctx context.Context) (any, error) {
 	s := selection{groupID: v.groupID(), Reason: v.Query.Get("reason"), HasReason: v.Query.Has("reason"), Search: parseSearch(v.Query)}
 	page := &lettersPage{Title: "No dead letter matches", Form: letterForm{selection: s}}
+	if !v.checkSearch(&s.Search) {
+		page.Title = "Search dead letters"
+		return page, nil
+	}
 	groups, err := v.findLetters(ctx, func(ctx context.Context, g *rheo.GroupInfo) (foundLetters, error) {
 		return v.deadLetters(ctx, groupID{g.Stream, g.Name}, &s.Search)
 	})
@@ -76,39 +74,39 @@ func (v *view) loadLetters(ctx context.Context) (any, error) {
 	s.IsAll = s.isEmpty()
 	s.Search = s.Search.withFixedTimes()
 	page.Actions = v.offerRepairs(s, letters)
+	dropInexactCommands(page.Actions, page.groupID, groups)
 	return page, nil
 }
 
-// listLetters fills in the rows, pager and selected event for the page number in the URL. q is the URL query that
-// selects letters.
-func (v *view) listLetters(ctx context.Context, page *lettersPage, q url.Values, letters []failure) (err error) {
-	last := (len(letters)-1)/lettersOnPage + 1
-	number, _ := strconv.Atoi(v.Query.Get("page"))
-	number = min(max(number, 1), last)
-	from := (number - 1) * lettersOnPage
-	to := min(number*lettersOnPage, len(letters))
-	pageURL := func(n int) string {
-		q.Set("page", strconv.Itoa(n))
+// listLetters fills in the rows, the pager and the selected event. It shows the page that has the event named in the
+// URL, or else the page with the URL's number. q is the URL query that selects letters.
+func (v *view) listLetters(ctx context.Context, page *lettersPage, q url.Values, letters []failure) error {
+	wanted := v.Query.Get("page")
+	at, err := parsePosition(v.Query.Get("event"))
+	isNamed := err == nil
+	selected := slices.IndexFunc(letters, func(f failure) bool { return isNamed && f.position == at })
+	if selected >= 0 {
+		wanted = strconv.Itoa(selected/lettersOnPage + 1)
+	}
+	pageURL := func(number string) string {
+		q.Set("page", number)
 		return "letters?" + q.Encode()
 	}
-	page.Pager.Text = fmt.Sprintf("%s to %s of %s", formatNumber(from+1), formatNumber(to), formatNumber(len(letters)))
-	if number > 1 {
-		page.Pager.First = pageURL(1)
-		page.Pager.Previous = pageURL(number - 1)
-	}
-	if number < last {
-		page.Pager.Next = pageURL(number + 1)
-		page.Pager.Last = pageURL(last)
-	}
-	here := pageURL(number)
+	page.Pager = newPager(len(letters), lettersOnPage, wanted, pageURL)
+	here := pageURL(strconv.Itoa(page.Pager.number))
 	page.List = q.Encode()
-	at, _ := parsePosition(v.Query.Get("event"))
-	selected := max(0, slices.IndexFunc(letters[from:to], func(f failure) bool { return f.position == at }))
-	for i := range to - from {
-		f := &letters[from+i]
+	if !isNamed {
+		selected = page.Pager.from
+	}
+	for i := page.Pager.from; i < page.Pager.to; i++ {
+		f := &letters[i]
 		page.Rows = append(page.Rows, shownFailure{failure: f, URL: here + "&event=" + f.position.String() + "#event", IsSelected: i == selected})
 	}
-	f := page.Rows[selected].failure
+	if selected < 0 {
+		page.Warning += "The event that you opened is not among these dead letters."
+		return nil
+	}
+	f := &letters[selected]
 	if page.Event, err = v.showEvent(ctx, f.Stream, f.position, f); err != nil {
 		return err
 	}

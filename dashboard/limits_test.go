@@ -52,7 +52,7 @@ func TestActionsOnOneKey(t *testing.T) {
 		group := b.createBilling(1, &rheo.GroupConfig{MinRetryDelay: time.Hour}, "ann", "ann", "busy", "down", "down", "down")
 		b.see("confirm?action=pause-key&stream=orders&group=billing", `<input name="key"`, "rheo group pause orders billing --key KEY<")
 		b.postKeyAction("pause-key?", "", http.StatusBadRequest)
-		b.see(b.postKeyAction("pause-key?", "key=ann&why=unpaid", http.StatusSeeOther), "You have paused the key.", "paused: unpaid (nadia)", "when resumed")
+		b.see(b.postKeyAction("pause-key?", "key=ann&why=unpaid", http.StatusSeeOther), "You have paused the key.", "paused: unpaid (nadia)", "until someone resumes it")
 
 		var isRepaired atomic.Bool
 		defer b.startConsumer(group, func(_ context.Context, d *rheo.Delivery) error {
@@ -91,7 +91,7 @@ func TestErasedKeyHasNoButtons(t *testing.T) {
 			b.Fatal(err)
 		}
 		b.pass(10 * time.Second)
-		if page := b.see(billingPage, "(erased)", "when resumed"); strings.Contains(page, "action=resume-key") {
+		if page := b.see(billingPage, "(erased)", "until someone resumes it"); strings.Contains(page, "action=resume-key") {
 			b.Error("the page has a button that cannot resume the key")
 		}
 	})

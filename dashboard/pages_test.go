@@ -42,7 +42,7 @@ func TestPages(t *testing.T) {
 		b.see("group?stream=orders&group=billing", "card service is down", "Retry 1 now…", "Give up on 1…", "done up to event")
 		b.see("group?stream=orders&group=reports", "20</b> not reached")
 		b.see("dead-letters", "5 dead letters, 1 reason", "Try one first", "Redrive 5…", "Discard 5…")
-		b.see("dead-letters?stream=orders&group=reports", "reports has not given up on an event")
+		b.see("dead-letters?stream=orders&group=reports", "No dead letters in reports")
 		b.see("replay?stream=orders&group=billing", "Replay 20 events", "rheo replay orders billing --since 1999-12-31T23:")
 		b.see("find?q=bill", "billing")
 		b.see("find?q=o-3", "OrderPlaced")

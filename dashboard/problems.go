@@ -44,6 +44,7 @@ func (v *view) readStates(ctx context.Context, key string, groups ...rheo.GroupI
 		ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
 		defer cancel()
 		reader := diagnosis.Reader{Client: v.client, At: v.countedAt(), History: &v.history.lastMinute, LimitGroups: limitGroups}
+		reader.Keys = fewLimits + 1 // to find out whether there are more
 		states, _ := reader.Read(ctx, groups...)
 		for i := range states {
 			s := &states[i]
@@ -92,11 +93,14 @@ func (d *Dashboard) drawFailingPartition(s *diagnosis.State) *strip {
 		return nil
 	}
 	partition := s.Pending[first].Partition
-	one := s.Group
-	one.Partitions = one.Partitions[partition : partition+1]
 	if s.MorePending {
 		return nil // the diagram would show the unlisted events as done
 	}
+	one := s.Group
+	if partition >= len(one.Partitions) {
+		return nil // the stream was recreated between the two reads
+	}
+	one.Partitions = one.Partitions[partition : partition+1]
 	pending := make([]pendingEvent, len(s.Pending))
 	for i := range pending {
 		pending[i] = pendingEvent{PendingEvent: s.Pending[i], Seen: s.Now}

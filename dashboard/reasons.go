@@ -131,24 +131,27 @@ func newReasonView(r *reason, url func(f *failure) string) reasonView {
 	return shown
 }
 
-// selectFailure expands the reason that contains the event named in the URL, and returns that event's details. If group
-// id has no such failure, it selects the newest failure of the first reason.
+// selectFailure returns the details of the event that the URL names in group id, and expands its reason. If that event
+// is no longer among the failures, it is shown with its present state, because the user must never find another event
+// under the buttons. Without an event in the URL, it selects the newest failure of the first reason, if there is one.
 func (v *view) selectFailure(ctx context.Context, reasons []reasonView, id groupID) (*eventView, error) {
-	selected := &reasons[0].Failures[0]
-	open := &reasons[0]
-	at, _ := parsePosition(v.Query.Get("event"))
+	at, err := parsePosition(v.Query.Get("event"))
+	isNamed := err == nil
 	for i := range reasons {
 		r := &reasons[i]
-		for j := range r.Failures {
-			if r.groupID == id && r.Failures[j].position == at {
-				selected = &r.Failures[j]
-				open = r
-			}
+		j := slices.IndexFunc(r.Failures, func(f failure) bool { return !isNamed || f.groupID == id && f.position == at })
+		if j < 0 {
+			continue
 		}
+		r.IsOpen = true
+		if j < len(r.Shown) {
+			r.Shown[j].IsSelected = true
+		}
+		selected := &r.Failures[j]
+		return v.showEvent(ctx, selected.Stream, selected.position, selected)
 	}
-	open.IsOpen = true
-	for i := range open.Shown {
-		open.Shown[i].IsSelected = open.Shown[i].failure == selected
+	if !isNamed {
+		return nil, nil
 	}
-	return v.showEvent(ctx, selected.Stream, selected.position, selected)
+	return v.showEventInGroup(ctx, id, at)
 }

@@ -3,9 +3,11 @@ package dashboard
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/wording"
 )
 
 // The event page and the search page both show a trace: events with their causes, their effects and their state in each
@@ -24,7 +26,7 @@ type traceView struct {
 	Events    []*tracedView
 	Scheduled []scheduledView
 	Notes     []string
-	// Command suggests a more thorough search. It is empty if the trace is complete.
+	// Command suggests a more thorough search. It is empty if no search would find more.
 	Command string
 }
 
@@ -51,9 +53,23 @@ type stateView struct {
 	Stream string
 }
 
+// Text is like String, but with local times, as on the rest of the page. It leaves the times in users' texts alone.
 func (s stateView) Text() string {
-	const longest = 300
-	return shorten(formatLine(s.String()), longest)
+	const (
+		longest     = 300
+		localLayout = time.DateTime
+		utcLayout   = time.DateTime + "Z"
+	)
+	cause, end, _ := strings.Cut(s.Why, " until ")
+	until, err := time.Parse(utcLayout, end)
+	if err == nil && strings.HasPrefix(cause, "a handler has throttled") {
+		s.Why = cause + " until " + until.Local().Format(localLayout)
+	}
+	text := s.String()
+	if !s.At.IsZero() {
+		text = strings.Replace(text, s.At.UTC().Format(utcLayout), s.At.Local().Format(localLayout), 1)
+	}
+	return shorten(formatLine(text), longest)
 }
 
 // Class returns the state's CSS class.
@@ -79,17 +95,25 @@ func viewStates(e *rheo.TracedEvent) []stateView {
 	return states
 }
 
-func (d *Dashboard) newTraceView(ctx context.Context, trace *rheo.Trace, text string) *traceView {
-	v := &traceView{Events: viewEvents(trace.Events, 0), Notes: trace.Notes}
+func (v *view) newTraceView(ctx context.Context, trace *rheo.Trace, text string) *traceView {
+	t := &traceView{Events: viewEvents(trace.Events, 0), Notes: trace.Notes}
 	var err error
-	v.Scheduled, err = d.viewScheduled(ctx, trace.Scheduled)
+	t.Scheduled, err = v.viewScheduled(ctx, trace.Scheduled)
 	if err != nil {
-		v.Notes = append(v.Notes, describeUnreadJobs(err))
+		t.Notes = append(t.Notes, describeUnreadJobs(err))
 	}
-	if len(trace.NotSearched) > 0 || trace.IsCut {
-		v.Command = "rheo trace " + formatCommand(text)
+	// The command has the same limits on a trace's size and depth as the page, so it can't help with those.
+	var flags []string
+	if wording.HasMoreWithKey(trace.Notes) {
+		flags = append(flags, "--limit", "500")
 	}
-	return v
+	if len(trace.NotSearched) > 0 {
+		flags = append(flags, "--max-searched", "1000000000")
+	}
+	if len(flags) > 0 && text != "" {
+		t.Command = v.Command("trace", []string{text}, flags...)
+	}
+	return t
 }
 
 func viewEvents(events []*rheo.TracedEvent, depth int) (views []*tracedView) {
@@ -122,14 +146,14 @@ type eventTrace struct {
 
 // traceEvent returns e's state in every group, and the trace around e. For the other events in the trace, it keeps only
 // the states that may need attention or that have a job.
-func (d *Dashboard) traceEvent(ctx context.Context, e *rheo.Event) (eventTrace, error) {
+func (v *view) traceEvent(ctx context.Context, e *rheo.Event) (eventTrace, error) {
 	key := fmt.Sprintf("trace %s %s", positionOf(e), e.Stream)
-	return share(ctx, d, key, func(ctx context.Context, _ eventTrace) (eventTrace, error) {
-		trace, err := d.client.TraceEvent(ctx, *e, &rheo.TraceOptions{MaxSearched: maxSearched, Timeout: eventTimeout})
+	return share(ctx, v.Dashboard, key, func(ctx context.Context, _ eventTrace) (eventTrace, error) {
+		trace, err := v.client.TraceEvent(ctx, *e, &rheo.TraceOptions{MaxSearched: maxSearched, Timeout: eventTimeout})
 		if err != nil {
 			return eventTrace{}, err
 		}
-		found := eventTrace{tree: d.newTraceView(ctx, trace, e.ID)}
+		found := eventTrace{tree: v.newTraceView(ctx, trace, e.ID)}
 		found.takeStates(found.tree.Events)
 		return found, nil
 	})
@@ -150,13 +174,13 @@ func (t *eventTrace) takeStates(events []*tracedView) {
 	}
 }
 
-func (d *Dashboard) traceText(ctx context.Context, text string) (*traceView, error) {
-	return share(ctx, d, "find "+text, func(ctx context.Context, _ *traceView) (*traceView, error) {
-		trace, err := d.client.Trace(ctx, text, &rheo.TraceOptions{MaxSearched: maxSearched, Timeout: findTimeout})
+func (v *view) traceText(ctx context.Context, text string) (*traceView, error) {
+	return share(ctx, v.Dashboard, "find "+text, func(ctx context.Context, _ *traceView) (*traceView, error) {
+		trace, err := v.client.Trace(ctx, text, &rheo.TraceOptions{MaxSearched: maxSearched, Timeout: findTimeout})
 		if err != nil {
 			return nil, err
 		}
-		return d.newTraceView(ctx, trace, text), nil
+		return v.newTraceView(ctx, trace, text), nil
 	})
 }
 

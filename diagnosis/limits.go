@@ -23,14 +23,14 @@ func (d *diagnosis) checkKeyPauses() {
 }
 
 func (d *diagnosis) describeKeyPauses(paused []rheo.Limit) Finding {
-	first := &paused[0]
+	first := d.chooseLimit(paused)
 	f := Finding{
 		Cause: KeyPaused, Severity: Warning, Summary: d.summarizeLimits(paused),
-		Detail: fmt.Sprintf("The reason for %s is %.200q. %s", wording.QuoteKey(first.Key), first.Reason, d.describeKeyWaits()),
+		Detail: fmt.Sprintf("The reason for %s is %.200q. %s", wording.QuoteKey(first.Key), first.Reason, d.describeKeyWaits(len(paused))),
 		Advice: "To resume the key now:", Command: d.commandToResume(first.Key),
 	}
 	if first.Key == wording.ErasedKey {
-		f.Detail = "The key's name was erased, but its pause is still in effect. " + d.describeKeyWaits()
+		f.Detail = "The key's name was erased, but its pause is still in effect. " + d.describeKeyWaits(len(paused))
 		f.Advice = "To end the pause, pass the key that was erased:"
 	}
 	return f
@@ -45,14 +45,16 @@ func (d *diagnosis) commandToResume(key string) *Command {
 }
 
 // describeKeyWaits gives a count for the whole group, because the store does not count waiting events per key.
-func (d *diagnosis) describeKeyWaits() string {
-	if d.g.Config.Ordering == rheo.OrderingPartition {
+func (d *diagnosis) describeKeyWaits(paused int) string {
+	switch {
+	case d.g.Config.Ordering == rheo.OrderingPartition:
 		return joinSentences(partitionsWait, d.describeUnfinished())
+	case d.g.WaitingForKey > 0:
+		return "In the whole group, " + wording.CountVerb(d.g.WaitingForKey, "event", "is waiting for its key", "are waiting for their key") + "."
+	case paused > 1:
+		return "Only the paused keys are affected."
 	}
-	if d.g.WaitingForKey == 0 {
-		return "Other keys are not affected."
-	}
-	return "In the whole group, " + wording.CountVerb(d.g.WaitingForKey, "event", "is waiting for its key", "are waiting for their key") + "."
+	return "Other keys are not affected."
 }
 
 func (d *diagnosis) isNoticeable(l rheo.Limit) bool {
@@ -64,7 +66,7 @@ func (d *diagnosis) checkThrottles() {
 	if !slices.ContainsFunc(throttles, d.isNoticeable) {
 		return
 	}
-	first := &throttles[0] // the group-wide throttle if there is one, or else the longest
+	first := d.chooseLimit(throttles)
 	f := Finding{
 		Cause: Throttled, Severity: Info, Summary: d.summarizeLimits(throttles),
 		Detail: "A handler has asked to wait until " + d.formatTime(first.Until) + ".",

@@ -37,6 +37,13 @@ func (d *diagnosis) findStoppedPartitions(limits []rheo.Limit) (partitions []int
 	return partitions
 }
 
+// chooseLimit returns the limit that a finding explains and offers to end. That is the group-wide limit, or else one
+// that stops a partition, or else the longest.
+func (d *diagnosis) chooseLimit(limits []rheo.Limit) *rheo.Limit {
+	i := slices.IndexFunc(limits, func(l rheo.Limit) bool { return l.Key == "" || len(d.findStoppedPartitions([]rheo.Limit{l})) > 0 })
+	return &limits[max(i, 0)]
+}
+
 func (d *diagnosis) namePartitions(partitions []int) string {
 	switch {
 	case len(partitions) == 1:

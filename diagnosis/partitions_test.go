@@ -13,12 +13,13 @@ func TestKeyStopsItsPartition(t *testing.T) {
 	const stopped = `"verdict_text":"All keys in partition `
 	simulate(t, "paused", ordered, func(s *service) {
 		s.must(s.group.PauseKey(s.Context(), "acme", "unpaid", time.Time{}))
+		s.must(s.group.PauseKey(s.Context(), "abe", "unpaid", time.Time{}))
 		s.feed("ann", "bob")
 		s.start(succeed, nil)
 		s.expect(time.Minute+time.Second, "", "No work is overdue", "also holds up the other keys")
 		s.add(1, "acme")
 		s.expect(time.Second, "", "may be waiting behind")
-		s.expect(time.Hour, "", stopped, "(paused), which stops partition ")
+		s.expect(time.Hour, "", stopped, "(paused), which stops partition ", `"value":"acme"`)
 		s.must(s.group.Pause(s.Context(), "repair", time.Time{}))
 		s.expect(time.Minute, "", "The group is paused")
 	})

@@ -41,10 +41,6 @@ func (f *deadLetterFilter) addFlags(cmd *cobra.Command) {
 	keepConditions(cmd, &f.conditions)
 }
 
-func addReason(cmd *cobra.Command, to *string) {
-	cmd.Flags().StringVar(to, "reason", "", "events whose reason contains this `TEXT`; … stands for anything")
-}
-
 func (f *deadLetterFilter) selectFrom(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.DeadLetter, error] {
 	return func(yield func(rheo.DeadLetter, error) bool) {
 		f.difference = timeDifference{}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/reasons"
 )
 
 // TestFailures looks at events that fail, and repairs them.
@@ -172,7 +173,7 @@ func TestContainsReason(t *testing.T) {
 		"": true, "o-7": true, "order …: no address": true, "order o-7: no add…": true, "… address": true,
 		"o-8": false, "address … order": false, "order … order": false,
 	} {
-		if got := containsReason(reason, text); got != want {
+		if got := reasons.Contains(reason, text); got != want {
 			t.Errorf("%q: %v", text, got)
 		}
 	}

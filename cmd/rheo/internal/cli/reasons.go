@@ -54,7 +54,3 @@ func (c reasonCounts) listSimilar() []*reasonCount {
 		return cmp.Or(cmp.Compare(y.Count, x.Count), cmp.Compare(x.Reason, y.Reason))
 	})
 }
-
-// containsReason reports whether reason contains text. Users can copy text from our output, so it may have joined
-// lines, "…" as a wildcard, or "-" for an empty reason.
-func containsReason(reason, text string) bool { return reasons.Contains(cmp.Or(reason, "-"), text) }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/wording"
 	"github.com/rheo-go/rheo/jobs"
 )
 
@@ -35,8 +36,9 @@ skipped".
 Where no index helps, it searches the log in steps, newest first. It
 says what it has not searched. If it finds nothing, the exit code is 1.`
 
+const mostTraced = 500
+
 func (a *app) newTraceCommand() *cobra.Command {
-	const mostEvents = 500
 	var options rheo.TraceOptions
 	var maxSearched int
 	cmd := a.newCommand("trace ID|KEY [flags]", "Show an event with its causes, its effects and each group's state", cobra.ExactArgs(1),
@@ -51,7 +53,7 @@ func (a *app) newTraceCommand() *cobra.Command {
 	cmd.Example = `  rheo trace order-4711
   rheo trace alice --stream orders --stream payments --limit 3`
 	cmd.Flags().StringArrayVar(&options.Streams, "stream", nil, "look only in this `STREAM`; can be repeated")
-	addInt(cmd, &options.Limit, "limit", 0, 1, mostEvents, "trace this many of the latest events with the key (default 20)")
+	addInt(cmd, &options.Limit, "limit", 0, 1, mostTraced, "trace this many of the latest events with the key (default 20)")
 	addInt(cmd, &maxSearched, "max-searched", 0, 1, math.MaxInt32, "read at most this many events per search (default 1000000)")
 	return a.refuseEmptyFlags(cmd)
 }
@@ -74,12 +76,23 @@ func (a *app) traceEvents(ctx context.Context, client *rheo.Client, text string,
 		err = writeJSON(a.stdout, trace)
 	} else {
 		err = a.printTrace(trace, findScheduledJobs(ctx, client, trace.Scheduled))
+		if wording.HasMoreWithKey(trace.Notes) {
+			a.adviseLongerTrace(options.Limit)
+		}
 	}
 	if err == nil && len(trace.Events) == 0 && len(trace.Scheduled) == 0 {
 		err = fmt.Errorf("found no event with the ID, the key or the correlation ID %q", text)
 		return a.pointToJobs(ctx, client, text, err)
 	}
 	return err
+}
+
+func (a *app) adviseLongerTrace(limit int) {
+	if limit < mostTraced {
+		a.printNote("To see earlier ones, raise --limit, up to %d.", mostTraced)
+	} else {
+		a.printNote(`To list them all, use "rheo query" with --key.`)
+	}
 }
 
 // pointToJobs adds advice to err if a job has the text as its ID or key. A job's record outlives its event, for example
@@ -128,7 +141,7 @@ func (a *app) printTrace(trace *rheo.Trace, scheduledJobs []jobs.Record) error {
 		a.suggest("for the attempts and result of the job", "jobs show", p.jobIDs)
 	}
 	for _, note := range trace.Notes {
-		a.printNote("%s", note)
+		a.printNote("%s", formatText(note))
 	}
 	if len(trace.NotSearched) > 0 {
 		a.printNote("To search more, raise --max-searched, or choose streams with --stream.")
@@ -196,7 +209,7 @@ func describeTraced(e *rheo.TracedEvent) string {
 	}
 	parts = append(parts, "ID "+e.ID)
 	if e.Key != "" {
-		parts = append(parts, "key "+e.Key)
+		parts = append(parts, "key "+wording.Key(e.Key))
 	}
 	if e.IsErased {
 		parts = append(parts, "erased")
@@ -267,5 +280,5 @@ func (a *app) printAwaitedEvent(ctx context.Context, group *rheo.Group, info *rh
 	if state.State == rheo.StateFinished && state.Job == string(jobs.Succeeded) {
 		return a.printResult(result, "group %s of stream %s has finished event %s, and its job has succeeded", info.Name, info.Stream, formatText(r.id))
 	}
-	return a.printResult(result, "group %s of stream %s has moved past event %s: %s", info.Name, info.Stream, formatText(r.id), state)
+	return a.printResult(result, "group %s of stream %s has moved past event %s: %s", info.Name, info.Stream, formatText(r.id), formatText(state.String()))
 }
