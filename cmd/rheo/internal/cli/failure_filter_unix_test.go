@@ -66,6 +66,22 @@ func TestQueryBySequence(t *testing.T) {
 	expect(t, "events", ids, "e-2", "e-4")
 }
 
+func TestCancelLeavesARescheduledEvent(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.createOne(t)
+	var versions []string
+	s.connectTo(func(c *connection) {
+		for range 2 {
+			reminder := rheo.ScheduledEvent{Event: newFated("ada", "", ""), Name: "reminder", At: time.Now().Add(day)}
+			versions = append(versions, value(c.Stream("n").Schedule(t.Context(), reminder))(t)[0].Version)
+		}
+	})
+	s.refused(exitFailed, "rescheduled", "cancel", "n", "reminder", "--key", "ada", "--if-version", versions[0])
+	contains(t, s.ok("scheduled", "n", "--json"), versions[1])
+	contains(t, s.ok("cancel", "n", "reminder", "--key", "ada", "--if-version", versions[1]), "cancelled")
+}
+
 func TestBadExactSelections(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/cmd/rheo/internal/database"
+	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/jobs"
 )
 
@@ -84,21 +85,22 @@ The exit code is 1 if no such event is scheduled, for example because it has
 already been appended.`
 
 func (a *app) newCancelCommand() *cobra.Command {
-	var key string
+	var key, version string
 	cmd := a.refuseEmptyFlags(a.newCommand("cancel STREAM NAME [--key KEY]", "Remove a scheduled event", cobra.ExactArgs(2),
 		func(ctx context.Context, args []string) error {
-			return a.withStore(ctx, func(c *connection) error { return a.cancelEvent(ctx, c.Stream(args[0]), key, args[1]) })
+			return a.withStore(ctx, func(c *connection) error { return a.cancelEvent(ctx, c.Stream(args[0]), key, args[1], version) })
 		}))
 	cmd.Long = cancelHelp
 	cmd.Example = "  rheo cancel users reminder --key customer-7"
 	cmd.Flags().StringVar(&key, "key", "", "the `KEY` of the event")
+	cmd.Flags().StringVar(&version, "if-version", "", "only if the event still has this `VERSION`, which \"rheo scheduled --json\" shows")
 	return cmd
 }
 
-func (a *app) cancelEvent(ctx context.Context, stream *rheo.Stream, key, name string) error {
+func (a *app) cancelEvent(ctx context.Context, stream *rheo.Stream, key, name, version string) error {
 	delayed := findJobsByEventID(ctx, stream, []string{name}, jobs.Queued)
-	cancelled, err := stream.Cancel(ctx, key, name)
-	if err == nil && !cancelled && key == "" {
+	cancelled, err := rheohook.Funcs.CancelVersion(stream.Client(), ctx, stream.Name(), key, name, version)
+	if err == nil && !cancelled && key == "" && version == "" {
 		key, err = a.findKey(ctx, stream, name)
 		if key != "" {
 			cancelled, err = stream.Cancel(ctx, key, name)
@@ -123,7 +125,12 @@ func (a *app) cancelEvent(ctx context.Context, stream *rheo.Stream, key, name st
 	if cancelled || err != nil {
 		return err
 	}
-	return withAdvice(fmt.Errorf("no event %s is scheduled in stream %s; it may have been appended or cancelled", what, stream.Name()),
+	fate := "appended or cancelled"
+	if version != "" {
+		what += " with this version"
+		fate = "rescheduled, " + fate
+	}
+	return withAdvice(fmt.Errorf("no event %s is scheduled in stream %s; it may have been %s", what, stream.Name(), fate),
 		"To see what is scheduled:\n  %s", a.formatCommand("scheduled", quoteWord(stream.Name())))
 }
 

@@ -31,6 +31,8 @@ func (a *app) lacksValue(cmd *cobra.Command, f *pflag.Flag) bool {
 	var values []string
 	if list, ok := f.Value.(pflag.SliceValue); ok {
 		values = list.GetSlice()
+	} else if f.Name == "key" { // a key may consist of spaces
+		values = []string{f.Value.String()}
 	} else if f.Value.Type() == "string" {
 		values = []string{strings.TrimSpace(f.Value.String())}
 	}
