@@ -70,6 +70,9 @@ func (s *simulated) append(config *rheo.StreamConfig, events ...rheo.Event) *rhe
 	return stream
 }
 
+// pass lets simulated time pass.
+func (*simulated) pass(d time.Duration) { time.Sleep(d) }
+
 func (s *simulated) erase(key string) {
 	s.Helper()
 	_, err := s.client.Stream("people").Erase(s.Context(), rheo.Filter{Keys: []string{key}})

@@ -36,14 +36,14 @@ func findLink(page, text string) string {
 // TestSearchByPrintedTime searches for each of an event's times as its page prints them.
 func TestSearchByPrintedTime(t *testing.T) {
 	simulate(t, func(s *simulated) {
-		time.Sleep(3*24*time.Hour + 10*time.Hour + 20*time.Second)
+		s.pass(3*24*time.Hour + 10*time.Hour + 20*time.Second)
 		printed := regexp.MustCompile(`title="(\d{4}-[^"]*)">([^<]*)<`)
 		for i, hours := range []time.Duration{1, 11, 30, 72, 200, 299 * 24, 400 * 24, -5, -30} {
 			at := time.Now().Add(-hours * time.Hour)
 			key := fmt.Sprint(i)
 			s.append(nil, rheo.Event{Key: key, Timestamp: at})
 			s.append(nil, rheo.Event{Key: key, Timestamp: at.Add(-25 * time.Hour)})
-			time.Sleep(2 * time.Second)
+			s.pass(2 * time.Second)
 			path := "stream?stream=people&key=" + key
 			times := printed.FindAllStringSubmatch(s.load(fmt.Sprint(path, "&event=0-", 2*i+1)), -1)
 			if len(times) != 3 {
@@ -171,7 +171,7 @@ func TestPagingBothWays(t *testing.T) {
 			pages = append(pages, s.load(next))
 		}
 		s.append(nil, newPeople(7)...)
-		time.Sleep(2 * time.Second)
+		s.pass(2 * time.Second)
 		opened := s.load(regexp.MustCompile(`href="([^"]*)#event"`).FindStringSubmatch(pages[12])[1])
 		if !slices.Equal(listRows(opened), listRows(pages[12])) || !strings.Contains(opened, "page 13") || !strings.Contains(opened, `id="event"`) {
 			s.Errorf("opening an event on page 13 leads to the rows %v", listRows(opened))
@@ -269,6 +269,45 @@ func TestFromSearchToRepair(t *testing.T) {
 		b.waitFor(`!document.querySelector("dialog[open]")`)
 	}
 	b.takeFaults() // the error's status
+}
+
+// TestPanelStaysOnItsEvent has two blocked keys. Each attempt waits for the test, which decides which event is listed.
+func TestPanelStaysOnItsEvent(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, memstore.New(nil))
+	people := s.createStream("people", nil, newPeople(2)...)
+	fail := make(chan struct{})
+	config := &rheo.GroupConfig{Ordering: rheo.OrderingKey, MinRetryDelay: time.Hour}
+	mailer := s.startGroup(people, "mailer", config, func(_ context.Context, d *rheo.Delivery) error {
+		if d.Attempt > 1 {
+			select {
+			case <-fail:
+			case <-t.Context().Done():
+			}
+		}
+		return errors.New("mailbox is full")
+	})
+	const key = `document.querySelector("#event dd.mono").innerText`
+	b := newTab(t, s.url, lightDesktop)
+	retryShown := func(path string) (shown string) {
+		await.Within(t, patience, "two retries", func() bool { return s.readInfo(mailer).WaitingForTime == 2 })
+		b.open(path)
+		b.see("Retry 2 now")
+		b.pointAt(findControl("Give up on 1…"))
+		shown = evaluate[string](b, key)
+		_, err := mailer.RetryKeyNow(t.Context(), shown)
+		must(t, err)
+		b.see("Longest in flight")
+		return shown
+	}
+	shown := retryShown("group?stream=people&group=mailer")
+	b.see("Paused at") // the panel was only an example, but it waits for the mouse
+	b.waitFor(fmt.Sprintf("%s == %q", key, shown))
+	fail <- struct{}{}
+
+	retryShown("group?stream=people&group=mailer&event=0-1")
+	b.pointAt(`document.querySelector("h1")`)
+	b.waitFor(key + ` == "person-0" && document.querySelector("#event .state-flight")`)
 }
 
 // TestButtonWorksOnce clicks twice, too slowly for a double click, while the first request is under way.
