@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/url"
@@ -80,7 +81,10 @@ func (s *search) query(stream string) url.Values {
 
 func (s *search) filter() (rheo.Filter, error) {
 	var f rheo.Filter
-	var err error
+	err := cmp.Or(checkText("type", s.Type), checkText("key", s.Key))
+	if err != nil {
+		return f, err
+	}
 	if s.Type != "" {
 		f.Types = []string{s.Type}
 	}

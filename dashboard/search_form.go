@@ -39,7 +39,7 @@ func (s *search) Field(name, label, placeholder string) formField {
 	f := formField{Name: name, Label: label, Placeholder: placeholder, Value: s.fields()[name]}
 	switch name {
 	case "type", "key":
-		f.Mistake = explainMistake(checkCondition(rheo.Condition{Field: name, Op: "=", Value: f.Value}))
+		f.Mistake = explainMistake(checkText(name, f.Value))
 	case "since", "before", "failed-since", "failed-before":
 		_, err := parseTime(f.Value)
 		f.Mistake = explainMistake(err)
@@ -63,6 +63,11 @@ func (s *search) Rows() (rows []conditionRow) {
 }
 
 func (*search) Operators() []string { return operators }
+
+// checkText refuses a type or key that no event can have, and that some databases would answer with an error.
+func checkText(field, text string) error {
+	return checkCondition(rheo.Condition{Field: field, Op: "=", Value: text})
+}
 
 func checkCondition(c rheo.Condition) error {
 	_, err := (&rheo.Filter{Where: []rheo.Condition{c}}).Matcher()

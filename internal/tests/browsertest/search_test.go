@@ -19,6 +19,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/dashboard"
 	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/memstore"
@@ -106,13 +107,27 @@ func TestOddQueries(t *testing.T) {
 		must(s.T, rheo.NewConsumer(mailer, func(_ context.Context, d *rheo.Delivery) error {
 			return []error{nil, errors.New("busy"), rheo.Reject(errors.New("no address"))}[d.Sequence%3]
 		}, &rheo.ConsumerOptions{IgnoreOutages: true}).Run(ctx))
-		throwOddQueries(s.T, s.get)
+		throwOddQueries(s.T, s.pages, "people", "mailer", "unknown")
 	})
+}
+
+func TestOddQueriesAboutJobs(t *testing.T) {
+	t.Parallel()
+	for _, database := range []string{"sqlite", "postgres"} {
+		t.Run(database, func(t *testing.T) {
+			t.Parallel()
+			q := openQueue(t, database)
+			job := q.startTicket().export
+			pages := dashboard.New(q.client, &dashboard.Options{Logger: silent, User: asNadia})
+			defer pages.Close()
+			throwOddQueries(t, pages, "exports", "workers", job)
+		})
+	}
 }
 
 // throwOddQueries requests every page with random parameters. Most are of the right kind, so that they get past the
 // first check.
-func throwOddQueries(t *testing.T, get func(path string) *httptest.ResponseRecorder) {
+func throwOddQueries(t *testing.T, pages http.Handler, stream, group, job string) {
 	t.Helper()
 	random := rand.New(rand.NewPCG(tier.Seed(t), 0))
 	pick := func(words []string) string { return words[random.IntN(len(words))] }
@@ -122,16 +137,16 @@ func throwOddQueries(t *testing.T, get func(path string) *httptest.ResponseRecor
 	parameters := map[string][]string{
 		"event": {"0-1", "0-2", "1-2", "7-1", "0-0", "0--1", "0-9223372036854775807"}, "until": sequences, "top": sequences, "page": {"1", "2", "3", "8000000"},
 		"since": times, "before": times, "failed-since": times, "failed-before": times, "key": {"person-1", "person-1 "}, "type": odd, "error": {"no"},
-		"reason": {"no address", "…"}, "all": {"yes"}, "columns": {"n", "payload,metadata.,id"}, "q": {"person-1"}, "name": {"reminder"}, "id": odd,
-		"list": {"page=2", "%"}, "of-stream": {"people"}, "of-group": {"mailer"}, "status": {"failed"}, "cursor": odd, "stream": odd, "group": odd,
+		"reason": {"no address", "…"}, "all": {"yes"}, "columns": {"n", "payload,metadata.,id"}, "q": {"person-1"}, "name": {"reminder"}, "id": {job},
+		"list": {"page=2", "%"}, "of-stream": {stream}, "of-group": {group}, "status": {"failed"}, "cursor": odd, "stream": odd, "group": odd,
 	}
 	names := slices.Sorted(maps.Keys(parameters))
 	fields := []string{"timestamp", "sequence", "partition", "id", "key", "payload", "payload.n", "payload.", "metadata.x", "total", "", `payload.\`}
 	operators := []string{"=", "!=", ">", "<=", "in", "exists", ""}
 	actions := []string{"redrive", "discard", "give-up", "give-up-in-flight", "retry-now", "pause", "resume", "replay", "pause-key", "give-up-key", "retry-key"}
-	paths := []string{"", "stream", "stream", "group", "dead-letters", "letters", "scheduled", "try", "confirm", "replay", "find", "jobs", "job", "payload", "job-data"}
-	for range tier.Pick(500, 3000, 100_000) {
-		q := url.Values{"stream": {"people"}, "group": {"mailer"}, "action": {pick(actions)}}
+	paths := []string{"", "stream", "stream", "group", "dead-letters", "letters", "scheduled", "try", "confirm", "replay", "find", "jobs", "job", "payload", "job-data", "retry-jobs", "cancel-jobs"}
+	for range tier.Pick(300, 1000, 20_000) {
+		q := url.Values{"stream": {stream}, "group": {group}, "action": {pick(actions)}}
 		for range random.IntN(4) {
 			name := pick(names)
 			q.Set(name, pick(parameters[name]))
@@ -151,8 +166,11 @@ func throwOddQueries(t *testing.T, get func(path string) *httptest.ResponseRecor
 					t.Fatalf("%.500s: %v\n%s", path, v, debug.Stack())
 				}
 			}()
-			if w := get(path); w.Code >= http.StatusInternalServerError {
-				t.Fatalf("%.500s: status %d\n%s", path, w.Code, w.Body)
+			w := httptest.NewRecorder()
+			pages.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "http://localhost/"+path, http.NoBody))
+			if w.Code >= http.StatusInternalServerError {
+				_, main, _ := strings.Cut(w.Body.String(), "<main")
+				t.Errorf("%.500s: status %d\n%.500s", path, w.Code, main)
 			}
 		}()
 	}
