@@ -144,7 +144,10 @@ func throwOddQueries(t *testing.T, pages http.Handler, stream, group, job string
 	fields := []string{"timestamp", "sequence", "partition", "id", "key", "payload", "payload.n", "payload.", "metadata.x", "total", "", `payload.\`}
 	operators := []string{"=", "!=", ">", "<=", "in", "exists", ""}
 	actions := []string{"redrive", "discard", "give-up", "give-up-in-flight", "retry-now", "pause", "resume", "replay", "pause-key", "give-up-key", "retry-key"}
-	paths := []string{"", "stream", "stream", "group", "dead-letters", "letters", "scheduled", "try", "confirm", "replay", "find", "jobs", "job", "payload", "job-data", "retry-jobs", "cancel-jobs"}
+	paths := []string{
+		"", "stream", "stream", "group", "dead-letters", "letters", "scheduled", "try", "confirm", "replay", "find", "jobs", "job",
+		"payload", "job-data", "retry-jobs", "cancel-jobs", "scheduled-event", "scheduled-payload", "cancel",
+	}
 	for range tier.Pick(300, 1000, 20_000) {
 		q := url.Values{"stream": {stream}, "group": {group}, "action": {pick(actions)}}
 		for range random.IntN(4) {
