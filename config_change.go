@@ -252,14 +252,15 @@ func (g *Group) warnOfLostTypes(ctx context.Context, before *GroupInfo, after *F
 	where, _ := old.parse()
 	where = slices.DeleteFunc(where, isOnPayload)
 	var types []string
+	limited, cancel := context.WithTimeout(store.AllowPending(ctx), longestWait)
+	defer cancel()
 	count := func(n *int, e *Event) {
-		if !slices.Contains(after.Types, e.Type) && meetsAll(where, e) {
+		wasSelected, _ := checkMatch(limited, where, e)
+		if wasSelected && !slices.Contains(after.Types, e.Type) {
 			*n++
 			types = append(types, e.Type)
 		}
 	}
-	limited, cancel := context.WithTimeout(store.AllowPending(ctx), longestWait)
-	defer cancel()
 
 	var scheduled, unhandled int
 	s := g.stream.client.store

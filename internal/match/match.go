@@ -166,6 +166,9 @@ func compareScalars(a, b any) (order int, ordered bool) {
 // compareNumbers compares without rounding, like a database's decimal type, so that large integers and fractions such
 // as 0.1 keep every digit.
 func compareNumbers(a, b string) int {
+	if a == b {
+		return 0
+	}
 	x, errX := strconv.ParseInt(a, 10, 64)
 	y, errY := strconv.ParseInt(b, 10, 64)
 	if errX == nil && errY == nil {
