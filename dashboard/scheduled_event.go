@@ -129,7 +129,7 @@ func (v *view) confirmCancel(ctx context.Context) (any, error) {
 	}
 	return &questionPage{
 		Title: "Cancel this scheduled event?", Texts: []string{text}, Button: "Cancel the event", Dismiss: "Keep it", IsFinal: true, Fields: fields,
-		URL: cancel + "?" + v.Query.Encode(), Command: v.Command(cancel, []string{id.stream, id.name}, flags...),
+		URL: cancel + "?" + v.Query.Encode(), Command: v.Command(cancel, []string{id.stream, id.name}, append(flags, "--if-version", e.Version)...),
 		Back: "scheduled?" + v.scheduledList().Encode(),
 	}, nil
 }

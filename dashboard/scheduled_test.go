@@ -37,7 +37,7 @@ func TestScheduledEvents(t *testing.T) {
 
 		question := findLink(b.see("scheduled?stream=orders&key=c-7"), "Cancel…")
 		asked := b.see(question)
-		if page := b.confirm(question, "rheo cancel orders reminder --key c-7<"); !strings.Contains(page, "1 scheduled event cancelled") {
+		if page := b.confirm(question, "rheo cancel orders reminder --key c-7 --if-version "); !strings.Contains(page, "1 scheduled event cancelled") {
 			t.Error("the page does not report the cancellation")
 		}
 		if page := b.submit(asked, "").Body.String(); !strings.Contains(page, "Nothing was cancelled") {
