@@ -35,7 +35,7 @@ func TestExactSelections(t *testing.T) {
 
 	for _, command := range [][]string{
 		{"dead-letters", "n", "g", "--each"}, {"redrive", "n", "g"}, {"discard", "n", "g", "--confirm"},
-		{"retry-now", "n", "waits"}, {"give-up", "n", "waits", "--confirm"},
+		{"pending", "n", "waits"}, {"retry-now", "n", "waits"}, {"give-up", "n", "waits", "--confirm"},
 	} {
 		for want, flags := range map[int][]string{
 			1: {"--exact-reason", "connection refused (exit status 1)"},
