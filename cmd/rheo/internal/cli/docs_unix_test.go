@@ -28,13 +28,13 @@ const docsRoot = "../../../.."
 // docCommandsNotRun matches the commands of the docs that TestDocsCommandsRun leaves out. TestDocsCommandsExist and internal/tests/archtest
 // still check their flags, targets and packages.
 var docCommandsNotRun = regexp.MustCompile(strings.Join([]string{
-	`^(cd \S+ && )?(\w+=\S+ )*(go|make|git|bash) `,  // build or change a project
-	`\brheo .*(\bdashboard|\btail|--watch|--web)\b`, // run until Ctrl-C
-	`\brheo .*\b(bench|prove)\b`,                    // take long
-	`^(measure|compare)\b`,                          // run the benchmarks
-	`^docker `,                                      // needs a container engine
-	`^goose `,                                       // is not a dependency of this project
-	`^curl `,                                        // needs the service of the reader
+	`^(cd \S+ && )?(\w+=(\S+|\$\(.*\)) )*(go|make|git|bash) `, // build or change a project
+	`\brheo .*(\bdashboard|\btail|--watch|--web)\b`,           // run until Ctrl-C
+	`\brheo .*\b(bench|prove)\b`,                              // take long
+	`^(measure|compare)\b`,                                    // run the benchmarks
+	`^docker `,                                                // needs a container engine
+	`^goose `,                                                 // is not a dependency of this project
+	`^curl `,                                                  // needs the service of the reader
 }, "|"))
 
 // TestDocsCommandsRun runs the commands of each page in order, in a directory of its own. docs/design/repository.md has the rules.
