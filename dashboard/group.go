@@ -33,6 +33,7 @@ type groupPage struct {
 	Work        []workRow
 	Retries     []reasonView
 	MoreReasons int64
+	ListCommand string     // lists the pending events; set if Retries leaves some out
 	Event       *eventView // the selected event among Retries
 	Charts      []*chart
 	Settings    string
@@ -84,6 +85,9 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 		reasons, more := limitReasons(groupReasons(retries))
 		page.Retries = v.showRetries(reasons, report.MayGiveUp)
 		page.MoreReasons = more
+		if more > 0 || slices.ContainsFunc(page.Retries, func(r reasonView) bool { return r.Hidden() > 0 }) {
+			page.ListCommand = v.Command("pending", []string{id.Stream, id.Group})
+		}
 	}
 	page.Event, err = v.selectFailure(ctx, page.Retries, id)
 	if err != nil {

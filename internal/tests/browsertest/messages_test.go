@@ -149,3 +149,32 @@ func TestDeepTraceOnSmallPhone(t *testing.T) {
 		b.saveScreenshot("deep-trace")
 	}
 }
+
+func TestRetriesBeyondTheListHaveACommand(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, memstore.New(nil))
+	stream := s.createStream("orders", nil, make([]rheo.Event, 9)...)
+	s.startGroup(stream, "billing", &rheo.GroupConfig{MinRetryDelay: time.Hour}, func(context.Context, *rheo.Delivery) error {
+		return errors.New("no route")
+	})
+	s.awaitPage("group?stream=orders&group=billing", http.StatusOK, "and 1 more", "To list all retries", "rheo pending orders billing")
+}
+
+func TestReadOnlySelectionGivesACommand(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, memstore.New(nil))
+	s.isReadOnly.Store(true)
+	s.startGroup(s.createStream("orders", nil, make([]rheo.Event, 3)...), "billing", nil, rejectEach)
+	const list = "letters?stream=orders&group=billing"
+	s.awaitPage(list, http.StatusOK, "<h1>3 dead letters")
+
+	b := newTab(t, s.url, lightDesktop)
+	b.open(list)
+	b.see("Select events to get their command")
+	evaluate[bool](b, `document.querySelector("tbody input").click(), true`)
+	b.click("Discard selected…")
+	b.waitFor(`document.querySelector("dialog[open] .cmd")?.innerText.includes("rheo discard orders billing")`)
+	b.checkPage("read-only-selection")
+	b.click("Back")
+	b.waitFor(`!document.querySelector("dialog[open]")`)
+}
