@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -46,12 +47,20 @@ func (d dashboardRequest) send(t *testing.T, url string) *http.Response {
 
 func TestDashboardWithPassword(t *testing.T) {
 	const admin = "admin:" + testDashboardPassword
-	const pause = "POST /pause?stream=n&group=g"
 	t.Setenv(dashboardPasswordVariable, testDashboardPassword)
 	s := newShell(t)
 	s.createOne(t)
 	p := s.start("dashboard", "--listen", "127.0.0.1:0", "--allow-changes", "--host", "rheo.example.com", "--host", "Ops.example.com.")
 	url := p.line()
+	question, err := io.ReadAll(dashboardRequest{route: "GET /confirm?action=pause&stream=n&group=g", login: admin}.send(t, url).Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	route := []string{"POST /pause?stream=n&group=g"}
+	for _, field := range regexp.MustCompile(`type="hidden" name="([^"]*)" value="([^"]*)"`).FindAllStringSubmatch(string(question), -1) {
+		route = append(route, field[1]+"="+field[2])
+	}
+	pause := strings.Join(route, "&")
 
 	for _, r := range []dashboardRequest{
 		{route: "GET /"},

@@ -17,7 +17,7 @@ func TestDashboard(t *testing.T) {
 			args := []string{"dashboard", "--listen", "127.0.0.1:0"}
 			want := "rheo --store " + quoteWord(s.store) + " group pause n g"
 			if canChange {
-				args, want = append(args, "--allow-changes"), "<button class=\"primary\">Pause</button>"
+				args, want = append(args, "--allow-changes"), "<button class=\"primary\" data-once>Pause</button>"
 			}
 			p := s.start(args...)
 			url := p.line()
