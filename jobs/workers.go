@@ -71,6 +71,8 @@ func (w *workers) Run(ctx context.Context) error {
 		for _, c := range w.companions {
 			tasks.start(c.keepRemoving)
 		}
+	}
+	if w.classes.isFromOpen || w.companions[0].formerAttempts.Load() != 0 {
 		w.followSettings(ctx, tasks)
 	}
 	<-ctx.Done()
@@ -78,7 +80,7 @@ func (w *workers) Run(ctx context.Context) error {
 	return tasks.stop()
 }
 
-// followSettings starts the classes that other processes add, until ctx is cancelled.
+// followSettings rereads the attempts, and starts the classes that other processes add, until ctx is cancelled.
 func (w *workers) followSettings(ctx context.Context, tasks *taskGroup) {
 	repeatAfterWait(ctx, sweepInterval, func(ctx context.Context) {
 		existing, err := w.prepare(ctx)
