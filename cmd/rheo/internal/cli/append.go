@@ -246,6 +246,7 @@ func (ap *appender) newReader(in *input) *records.Reader {
 	o := ap.format
 	o.Name = in.name
 	o.MaxBytes = maxLine
+	ap.paths.isExact = nil
 	if !ap.paths.isEmpty() {
 		o.HasFields = ap.paths.hasAny
 	}

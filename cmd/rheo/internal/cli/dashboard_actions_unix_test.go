@@ -45,7 +45,9 @@ func TestDashboardActsOnceOnWhatItCounted(t *testing.T) {
 				store = connectMigrated(t, newURL(t))
 			}
 			for _, c := range actioncases.All {
-				t.Run(c.Name, func(t *testing.T) { playAction(t, rheo.New(store, &rheo.Options{Logger: slog.New(slog.DiscardHandler)}), &c) })
+				t.Run(c.Name, func(t *testing.T) {
+					playAction(t, rheo.New(store, &rheo.Options{Logger: slog.New(slog.DiscardHandler)}), &c)
+				})
 			}
 		})
 	}

@@ -24,6 +24,8 @@ import (
 type fieldPaths struct {
 	id, key, eventType, time, name path
 	times                          times.Reader
+	// isExact has the paths that a line of the current input has had with the same capitals.
+	isExact map[string]bool
 }
 
 // A path locates a value in a JSON document, as in "properties.net". A backslash escapes a dot.
@@ -91,15 +93,47 @@ func (f *fieldPaths) newEvent(text []byte) (e rheo.ScheduledEvent, err error) {
 		to       *string
 		isNeeded bool
 	}{{"--id", f.id, &e.ID, true}, {"--key", f.key, &e.Key, false}, {"--type", f.eventType, &e.Type, false}, {"--name", f.name, &e.Name, true}} {
-		if *field.to, err = findText(document, field.at, field.flag); err != nil {
+		if *field.to, err = findText(f.hideSimilar(document, field.at), field.at, field.flag); err != nil {
 			return e, err
 		}
 		if field.isNeeded && field.at != nil && *field.to == "" {
 			return e, fmt.Errorf("there is nothing at %s %s%s", field.flag, field.at.String(), suggestPath(document, field.at, "this line"))
 		}
 	}
-	e.Timestamp, err = findTime(document, f.time, f.times)
+	e.Timestamp, err = findTime(f.hideSimilar(document, f.time), f.time, f.times)
 	return e, err
+}
+
+// hideSimilar returns nil instead of a document that lacks the exact path, once an earlier line has had it. A field with other
+// capitals is then a different one.
+func (f *fieldPaths) hideSimilar(document any, p path) any {
+	if p == nil {
+		return document
+	}
+	isExact := hasExactPath(document, p)
+	if !isExact && f.isExact[p.String()] {
+		return nil
+	}
+	if f.isExact == nil {
+		f.isExact = make(map[string]bool)
+	}
+	f.isExact[p.String()] = isExact
+	return document
+}
+
+func hasExactPath(document any, p path) bool {
+	for _, name := range p {
+		object, isObject := document.(map[string]any)
+		if _, isField := object[name]; isObject && !isField {
+			return false
+		}
+		var exists bool
+		document, exists, _ = findValue(document, path{name})
+		if !exists {
+			return false
+		}
+	}
+	return true
 }
 
 // findText returns the string or number at p as text, or "" if the value is missing or null.
