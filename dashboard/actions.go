@@ -153,10 +153,15 @@ func (v *view) offer(name string, s selection, chosen ...failure) offer {
 	n := len(chosen)
 	q := s.query()
 	q.Set("action", name)
-	return offer{
+	o := offer{
 		Label: a.Verb + " " + formatNumber(n) + a.When + "…", URL: "confirm?" + q.Encode(),
 		Why: a.Verb + " " + countOf(n, a.Thing) + a.When, Command: v.actionCommand(name, s, chosen), CanClick: v.User != "",
 	}
+	if o.Command == "" && (name == retryNow || name == giveUp) {
+		o.Why = "These events are too many to name in a command. To list the pending events, with the same flags as rheo " + name
+		o.Command = v.Command("pending", []string{s.Stream, s.Group})
+	}
+	return o
 }
 
 // offerTrial returns the button that redrives one dead letter of a selection without a confirmation.
@@ -179,7 +184,11 @@ func (v *view) offerRetryNow(g *rheo.GroupInfo, pending []pendingEvent, limits [
 	if len(chosen) == 0 {
 		return nil
 	}
-	return []offer{v.offer(retryNow, selection{groupID: id}, chosen...)}
+	o := v.offer(retryNow, selection{groupID: id}, chosen...)
+	if len(pending) >= maxFailures { // the confirmation counts further
+		o.Label = "Retry all now…"
+	}
+	return []offer{o}
 }
 
 // Done returns the result of the action that redirected to this page, if any.

@@ -57,7 +57,7 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 	}
 	what := a.Verb + " " + countOf(len(chosen), a.Thing) + a.When
 	page := &confirmPage{
-		Title: what + "?", Text: fmt.Sprintf(a.Explain, s.Group) + a.describePause(&g), Button: what, IsFinal: a.IsFinal,
+		Title: what + "?", Text: fmt.Sprintf(a.Explain, s.Group) + v.describePause(ctx, a, &g), Button: what, IsFinal: a.IsFinal,
 		URL: a.Name + "?" + s.query().Encode(), Fields: newFields(&g, positionsOf(chosen)), Back: s.returnURL(a),
 	}
 	listed := s

@@ -80,6 +80,7 @@ func TestFormIsRefusedAfterAChange(t *testing.T) {
 		{"discard?all=yes", "deleted and created again", recreate},
 		{"resume?", "incident", func(b *testbed, g *rheo.Group) error { return g.Pause(b.Context(), "incident", time.Time{}) }},
 		{"pause?", "incident", func(b *testbed, g *rheo.Group) error { return g.Pause(b.Context(), "incident", time.Time{}) }},
+		{"pause-key?", "hold", func(b *testbed, g *rheo.Group) error { return g.PauseKey(b.Context(), "a", "hold", time.Time{}) }},
 		{"resume-key?key=a", "fraud", func(b *testbed, g *rheo.Group) error { return g.PauseKey(b.Context(), "a", "fraud", time.Time{}) }},
 		{"replay?since=1h", "filter or ordering", func(b *testbed, g *rheo.Group) error {
 			_, err := g.Stream().EnsureGroup(b.Context(), "billing", &rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"OrderPlaced"}}})
@@ -93,7 +94,7 @@ func TestFormIsRefusedAfterAChange(t *testing.T) {
 				if err := c.change(b, b.client.Stream("orders").Group("billing")); err != nil {
 					t.Fatal(err)
 				}
-				reply := b.submit(page, "").Body.String()
+				reply := b.submit(page, "key=a").Body.String()
 				if !strings.Contains(reply, "<h1>"+nothingChanged) || !strings.Contains(reply, c.want) || b.log.Len() > 0 {
 					t.Errorf("the log has %q, and the reply is:\n%s", &b.log, reply)
 				}
@@ -109,6 +110,7 @@ func TestChangedReplayIsCountedAgain(t *testing.T) {
 		b.see(b.submit(page, "since=1h&key=").Header().Get("Location"), "Nothing was replayed", "Replay 20 events")
 		b.see(b.submit(page, "since=&key=customer-1&field=&op=%3D&value=").Header().Get("Location"), "1 event will be delivered again.")
 		b.see("replay?event=0-1&"+ofBilling, "Replay 1 event<")
+		b.see("replay?before=2100-01-01&"+ofBilling, "--before 2000-01-01T")
 	})
 }
 
@@ -150,5 +152,14 @@ func TestTrialKnowsAPauseAndAnEarlierDiscard(t *testing.T) {
 		b.press("resume?"+ofBilling, "")
 		b.consume(group, func(context.Context, *rheo.Delivery) error { return nil })
 		b.see(next, "It worked")
+	})
+}
+
+func TestRetrySaysThatTheGroupIsThrottled(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		b.fill()
+		must(b.client.Stream("orders").Append(b.Context(), rheo.Event{}))
+		b.consume(b.client.Stream("orders").Group("billing"), func(context.Context, *rheo.Delivery) error { return rheo.ThrottleGroup(time.Hour) })
+		b.see(b.press("retry-now?"+ofBilling, "").Header().Get("Location"), "gets nothing until the throttle ends")
 	})
 }

@@ -113,9 +113,7 @@ func (v *view) confirmKeyPause(ctx context.Context, a action, g *rheo.GroupInfo)
 		URL: a.Name + "?" + q.Encode(), Fields: newFields(g, nil), IsPause: a.Name == pauseKey, AsksForKey: key == "",
 		Back: selection{groupID: id}.returnURL(a), Command: v.keyCommand(a, g, cmp.Or(key, "KEY")),
 	}
-	if key != "" {
-		page.Fields.Set(stateField, identifyPause(current.Reason, current.Until))
-	}
+	page.Fields.Set(stateField, identifyPause(current.Reason, current.Until))
 	if a.Name == pauseKey && g.Config.Ordering == rheo.OrderingPartition {
 		page.Text += " The group is ordered by partition, so the key's next event also stops all other keys in its partition."
 	}
@@ -177,6 +175,9 @@ func (v *view) explainKeyAction(ctx context.Context, page *confirmPage, a action
 	}
 	if current.Kind == rheo.LimitThrottle || len(chosen) == 0 { // only this form of the command ends a throttle
 		page.Command = v.keyCommand(a, g, key)
+	}
+	if current.Kind == rheo.LimitThrottle {
+		page.Text += " The throttle ends for the key's later events too."
 	}
 	return err
 }

@@ -148,6 +148,7 @@ func describeError(err error) errorPage {
 	text := shorten(strings.TrimPrefix(err.Error(), "rheo: "), most)
 	switch {
 	case errors.Is(err, rheo.ErrNotFound):
+		text, _, _ = strings.Cut(text, "; create it with") // which is advice for a program
 		return errorPage{"Not found", text}
 	case errors.Is(err, rheo.ErrInvalid):
 		return errorPage{"This request is not valid", text}

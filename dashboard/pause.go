@@ -32,11 +32,20 @@ func (v *view) confirmPause(a action, g *rheo.GroupInfo) *confirmPage {
 	id := groupID{g.Stream, g.Name}
 	fields := newFields(g, nil)
 	fields.Set(stateField, identifyPause(g.Paused, g.PausedUntil))
-	return &confirmPage{
+	page := &confirmPage{
 		Title: a.Verb + " " + id.Group + "?", Button: a.Verb, URL: a.Name + "?" + id.query().Encode(), Fields: fields, IsPause: a.Name == pause,
 		Text:    countVerb(g.Unfinished, "event", "is", "are") + " unfinished. " + fmt.Sprintf(a.Explain, id.Group) + describeCurrentPause(g.Paused),
 		Command: v.Command("group "+a.Name, []string{id.Stream, id.Group}), Back: selection{groupID: id}.returnURL(a),
 	}
+	if v.hasOtherPriorities(id.Stream) {
+		page.Text += " This applies only to the stream " + id.Stream + ", because each of the queue's priorities has a group of its own."
+	}
+	return page
+}
+
+func (v *view) hasOtherPriorities(stream string) bool {
+	s := v.Progress.findStream(stream)
+	return s != nil && len(v.Progress.listClasses(s.queueName())) > 0
 }
 
 // describeCurrentPause returns a sentence that starts with a space, or "" if there is no pause.
@@ -68,8 +77,11 @@ func (v *view) runPause(ctx context.Context, a action, g *rheo.GroupInfo, form u
 	if err != nil {
 		return result, err
 	}
-	if form.Has(stateField) && form.Get(stateField) != identifyPause(current.Reason, current.Until) {
+	if form.Get(stateField) != identifyPause(current.Reason, current.Until) {
 		return result, describeOtherPause(current.Reason)
+	}
+	if current.Reason == "" && (a.Name == resume || a.Name == resumeKey) {
+		result.message = "There was no pause. Any throttle has ended."
 	}
 	reason, until, err := v.parsePause(form)
 	if err != nil {

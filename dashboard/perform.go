@@ -110,7 +110,7 @@ func (v *view) perform(ctx context.Context, a action, s *selection, form url.Val
 	}
 	result.group = &g
 	if result.done > 0 {
-		result.more += a.describePause(&g)
+		result.more += v.describePause(ctx, a, &g)
 	}
 	return result, err
 }
@@ -155,10 +155,21 @@ func (a action) describeMissed(missed int, isCut bool) string {
 	return text
 }
 
-// describePause returns a sentence that starts with a space, if the group's pause holds back what the action delivers.
-func (a action) describePause(g *rheo.GroupInfo) string {
-	if g.Paused == "" || !a.Delivers {
+// describePause returns a sentence that starts with a space, if a pause or a throttle of the whole group holds back what the
+// action delivers.
+func (v *view) describePause(ctx context.Context, a action, g *rheo.GroupInfo) string {
+	if !a.Delivers {
 		return ""
 	}
-	return " The group is paused, so it gets nothing until the pause ends."
+	if g.Paused != "" {
+		return " The group is paused, so it gets nothing until the pause ends."
+	}
+	if !g.HasLimits {
+		return ""
+	}
+	limits, _ := v.group(groupID{g.Stream, g.Name}).Limits(ctx, 1) // only for this hint
+	if len(limits) > 0 && limits[0].Key == "" && limits[0].Kind == rheo.LimitThrottle {
+		return " A handler has throttled the group, so it gets nothing until the throttle ends or you resume it."
+	}
+	return ""
 }

@@ -1,7 +1,6 @@
 package dashboard
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,15 +66,20 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	}
 	fixed := page.Search.withFixedTimes()
 	isOne := slices.ContainsFunc(fixed.Conditions, func(c condition) bool { return c.Field == "sequence" && c.Op == "=" })
-	if !isOrdered(&g.Config) && !isOne { // so that the command has an end too
-		fixed.Before = cmp.Or(fixed.Before, time.Now().UTC().Format(time.RFC3339Nano))
+	before, _ := parseTime(fixed.Before) // checkSearch has accepted it
+	reachesPresent := !isOne && (before.IsZero() || before.After(time.Now()))
+	isEndless := reachesPresent && isOrdered(&g.Config)
+	if reachesPresent && !isEndless { // so that the command has an end too
+		fixed.Before = time.Now().UTC().Format(time.RFC3339Nano)
 	}
 	filter, err := v.parseReplay(&fixed)
 	if err != nil {
 		return nil, err
 	}
-	isEndless := isOrdered(&g.Config) && !isOne && (filter.Before.IsZero() || filter.Before.After(time.Now()))
 	page.Notes = explainReplay(g, isEndless)
+	if note := v.describePause(ctx, actions[replay], g); note != "" {
+		page.Notes = append(page.Notes, note)
+	}
 	retained, err := v.client.Stream(id.Stream).RetainedSince(ctx)
 	if err != nil {
 		return nil, err
@@ -100,6 +104,10 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 		page.Skipped = v.describeSkippedJobs(ctx, id, &fixed, eventIDs, page.IsMore)
 	}
 	page.Command = v.replayCommand(g, &fixed, hasUnreached && !isEndless)
+	if page.Command == "" {
+		page.Notes = append(page.Notes, "No command selects exactly these events, because the group has yet to reach other matches. "+
+			"To get one, set an earlier end.")
+	}
 	q := fixed.query(id.Stream)
 	q.Set("group", id.Group)
 	q.Set(numberField, strconv.FormatInt(page.Count, 10))
@@ -132,9 +140,6 @@ func explainReplay(g *rheo.GroupInfo, isEndless bool) (sentences []string) {
 		sentences = append(sentences, "To keep the order, the replay also includes any later matches that the group receives before you confirm.")
 	case isOrdered(&g.Config):
 		sentences = append(sentences, "The group is ordered, but later events are not replayed, so these can overwrite newer data.")
-	}
-	if g.Paused != "" {
-		sentences = append(sentences, actions[replay].describePause(g))
 	}
 	return sentences
 }

@@ -74,9 +74,11 @@ func (ts *tickets) redeem(ctx context.Context, t ticket) error {
 	if err != nil || time.Since(time.Unix(seconds, 0)).Abs() > ticketLifetime {
 		return errExpired
 	}
+	ctx, cancel := context.WithTimeout(ctx, readTimeout) // or the action could run long after the user has given up
+	defer cancel()
 	isStored, err := ts.write(ctx, t, 0, "")
-	if err != nil {
-		return err
+	if err != nil { // even if the record was stored, the action hasn't begun
+		return fmt.Errorf("%w: cannot note the confirmation; go back and try again: %s", rheo.ErrUnavailable, err.Error())
 	}
 	if !isStored {
 		return errRedeemed

@@ -164,7 +164,7 @@ for (const form of document.querySelectorAll("[data-ask]")) {
 let sentForms = new WeakSet();
 addEventListener("pageshow", () => { sentForms = new WeakSet(); });
 addEventListener("submit", event => {
-  if (!event.target.querySelector("[data-once]")) return;
+  if (!event.submitter?.matches("[data-once]")) return;
   if (sentForms.has(event.target)) event.preventDefault();
   sentForms.add(event.target);
 });
