@@ -29,8 +29,14 @@ function merge(old, now) {
   if (fresh.length < 10) fresh.forEach(child => child.classList.add("fresh")); // more would only flicker
 }
 
-// A calm part waits while the reader is using it. A panel waits only if it would turn to another subject.
-const isCalm = (old, now) => old.dataset && ("calm" in old.dataset || "subject" in old.dataset && old.dataset.subject !== now.dataset?.subject);
+// A calm part waits while the reader is using it. A panel waits only if it would turn to another subject, and if the new page
+// still links to its event, which may otherwise have been erased.
+function isCalm(old, now) {
+  const subject = old.dataset?.subject;
+  if (!subject) return old.dataset && "calm" in old.dataset;
+  const isOfEvent = link => new URL(link.getAttribute("href"), location).searchParams.get("event") === old.dataset.event;
+  return subject !== now.dataset?.subject && [...now.ownerDocument.querySelectorAll('a[href*="event="]')].some(isOfEvent);
+}
 
 // While a calm part waits, nothing in it may move. Rows that keep their size can still change.
 function mergeInPlace(old, now) {

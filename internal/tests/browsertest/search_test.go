@@ -331,6 +331,24 @@ func TestPanelStaysOnItsEvent(t *testing.T) {
 	b.waitFor(key + ` == "person-0" && document.querySelector("#event .state-flight")`)
 }
 
+func TestErasedEventLeavesThePanelUnderTheMouse(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, memstore.New(nil))
+	people := s.createStream("people", nil, newPeople(2)...)
+	reject := func(context.Context, *rheo.Delivery) error { return rheo.Reject(errors.New("no mailbox")) }
+	mailer := s.startGroup(people, "mailer", nil, reject)
+	await.Within(t, patience, "two dead letters", func() bool { return s.readInfo(mailer).DeadLetters == 2 })
+	const key = `document.querySelector("#event dd.mono")`
+	b := newTab(t, s.url, lightDesktop)
+	b.open("dead-letters")
+	b.see("2 dead letters")
+	b.pointAt(key)
+	shown := evaluate[string](b, key+".innerText")
+	_, err := people.EraseKeys(t.Context(), shown)
+	must(t, err)
+	b.waitFor(fmt.Sprintf("!document.body.innerText.includes(%q)", shown))
+}
+
 // TestButtonWorksOnce clicks twice, too slowly for a double click, while the first request is under way.
 func TestButtonWorksOnce(t *testing.T) {
 	t.Parallel()
