@@ -33,7 +33,7 @@ type action struct {
 	IsFinal, Delivers bool
 	// concerns loads the candidates that a selection is applied to. It is nil if the action needs no list of events.
 	concerns func(d *Dashboard, ctx context.Context, g *rheo.GroupInfo, s *selection) (foundLetters, error)
-	run      func(g *rheo.Group, ctx context.Context, failures []failure) (int, error)
+	run      func(ctx context.Context, g *rheo.Group, failures []failure) (int, error)
 }
 
 const (
@@ -57,7 +57,7 @@ var actions = map[string]action{
 		Name: redrive, Verb: "Redrive", Past: "will be delivered again", Thing: "event", Delivers: true, Missed: missedLetter,
 		Explain:  "%s will receive them again, starting at attempt 1. If the cause is not fixed, they become dead letters once more.",
 		concerns: (*Dashboard).listLetterCandidates,
-		run: func(g *rheo.Group, ctx context.Context, failures []failure) (int, error) {
+		run: func(ctx context.Context, g *rheo.Group, failures []failure) (int, error) {
 			return g.Redrive(ctx, asDeadLetters(failures)...)
 		},
 	},
@@ -65,7 +65,7 @@ var actions = map[string]action{
 		Name: discard, Verb: "Discard", Past: "discarded", Thing: "dead letter", IsFinal: true, Missed: missedLetter,
 		Explain:  "%s will not handle these events. Other groups are not affected.",
 		concerns: (*Dashboard).listLetterCandidates,
-		run: func(g *rheo.Group, ctx context.Context, failures []failure) (int, error) {
+		run: func(ctx context.Context, g *rheo.Group, failures []failure) (int, error) {
 			return g.Discard(ctx, asDeadLetters(failures)...)
 		},
 	},
@@ -99,11 +99,11 @@ var actions = map[string]action{
 	resume: {Name: resume, Verb: "Resume", Past: "resumed", Explain: "The consumers of %s continue where they left off."},
 }
 
-func retryEvents(g *rheo.Group, ctx context.Context, failures []failure) (int, error) {
+func retryEvents(ctx context.Context, g *rheo.Group, failures []failure) (int, error) {
 	return rheohook.Funcs.RetryNow(g, ctx, asPendingEvents(failures)...)
 }
 
-func giveUpEvents(g *rheo.Group, ctx context.Context, failures []failure) (int, error) {
+func giveUpEvents(ctx context.Context, g *rheo.Group, failures []failure) (int, error) {
 	return g.GiveUp(ctx, asPendingEvents(failures)...)
 }
 

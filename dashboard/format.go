@@ -121,7 +121,7 @@ var shownTime = regexp.MustCompile(`^(\pL+|\d\d? \pL+)??,? ?(\d\d?:\d\d(?::\d\d)
 // "4 Jan 23:58". A day without a time means its start.
 func parseShownTime(text string, now time.Time) (t time.Time, ok bool) {
 	m := shownTime.FindStringSubmatch(strings.Join(strings.Fields(text), " "))
-	if m == nil || m[1]+m[2] == "" {
+	if len(m) == 0 || m[1]+m[2] == "" {
 		return t, false
 	}
 	layout := "15:04"

@@ -19,7 +19,7 @@ var giveUpInFlightAction = action{
 		"the event becomes a dead letter of %s. This does not undo the work that the handler has done so far.",
 	Missed:   "Its handler has finished since the count, or somebody has already given up on it.",
 	concerns: (*Dashboard).listUnfinished,
-	run: func(g *rheo.Group, ctx context.Context, chosen []failure) (int, error) {
+	run: func(ctx context.Context, g *rheo.Group, chosen []failure) (int, error) {
 		return g.GiveUpInFlight(ctx, asPendingEvents(chosen)...)
 	},
 }

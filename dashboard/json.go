@@ -66,7 +66,7 @@ func (p *jsonPrinter) print(document []byte, limit int) (text string, complete b
 }
 
 // unicodeEscape matches a surrogate pair, or else a single escape.
-var unicodeEscape = regexp.MustCompile(`^(?:\\u(?i:d[89ab]..)\\u(?i:d[c-f]..)|\\u....|\\/)`)
+var unicodeEscape = regexp.MustCompile(`^(?:\\u[dD][89abAB]..\\u[dD][c-fC-F]..|\\u.{4}|\\/)`)
 
 // decodeEscape decodes an escape such as \u00fc at the start of text. It returns 0 for an escape such as \n.
 func decodeEscape(text []byte) (r rune, length int) {

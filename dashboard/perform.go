@@ -135,7 +135,7 @@ func (v *view) runOnCounted(ctx context.Context, a action, g *rheo.GroupInfo, s 
 	if form.Get(outOfOrderField) == "yes" {
 		ctx = rheo.AllowOutOfOrder(ctx)
 	}
-	done, err := a.run(v.group(s.groupID), ctx, chosen)
+	done, err := a.run(ctx, v.group(s.groupID), chosen)
 	return outcome{counted: len(isCounted), chosen: len(chosen), done: done, isCut: found.isCut}, err
 }
 

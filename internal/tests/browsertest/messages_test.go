@@ -31,7 +31,9 @@ func (s *shop) awaitPage(path string, status int, texts ...string) (html string)
 	return html
 }
 
-func rejectEach(context.Context, *rheo.Delivery) error { return rheo.Reject(errors.New("Connection Refused")) }
+func rejectEach(context.Context, *rheo.Delivery) error {
+	return rheo.Reject(errors.New("Connection Refused"))
+}
 
 func TestEveryPausedKeyCanBeResumed(t *testing.T) {
 	t.Parallel()

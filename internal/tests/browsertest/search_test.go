@@ -39,8 +39,8 @@ func TestSearchByPrintedTime(t *testing.T) {
 	simulate(t, func(s *simulated) {
 		s.pass(3*24*time.Hour + 10*time.Hour + 20*time.Second)
 		printed := regexp.MustCompile(`title="(\d{4}-[^"]*)">([^<]*)<`)
-		for i, hours := range []time.Duration{1, 11, 30, 72, 200, 299 * 24, 400 * 24, -5, -30} {
-			at := time.Now().Add(-hours * time.Hour)
+		for i, hours := range []int{1, 11, 30, 72, 200, 299 * 24, 400 * 24, -5, -30} {
+			at := time.Now().Add(-time.Duration(hours) * time.Hour)
 			key := fmt.Sprint(i)
 			s.append(nil, rheo.Event{Key: key, Timestamp: at})
 			s.append(nil, rheo.Event{Key: key, Timestamp: at.Add(-25 * time.Hour)})

@@ -34,8 +34,12 @@ func TestExactSelections(t *testing.T) {
 	t.Parallel()
 
 	for _, command := range [][]string{
-		{"dead-letters", "n", "g", "--each"}, {"redrive", "n", "g"}, {"discard", "n", "g", "--confirm"},
-		{"pending", "n", "waits"}, {"retry-now", "n", "waits"}, {"give-up", "n", "waits", "--confirm"},
+		{"dead-letters", "n", "g", "--each"},
+		{"redrive", "n", "g"},
+		{"discard", "n", "g", "--confirm"},
+		{"pending", "n", "waits"},
+		{"retry-now", "n", "waits"},
+		{"give-up", "n", "waits", "--confirm"},
 	} {
 		for want, flags := range map[int][]string{
 			1: {"--exact-reason", "connection refused (exit status 1)"},
@@ -134,7 +138,7 @@ func TestErrorsTakeOneLine(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
 	a := &app{stdout: &out, stderr: &out}
-	err := errors.Join(errors.New("cannot connect:\n\tto a\r\n\tto b"), errors.New("cannot close\n"))
+	err := errors.Join(errors.New("cannot connect:\n\tto a\r\n\tto b"), errors.New("cannot close\n")) //nolint:revive // drivers return such texts
 	a.printError(err)
 	a.printNote("note: %v", err)
 	must(t, a.printText("text: %v", err))
