@@ -124,13 +124,13 @@ func FuzzPath(f *testing.F) {
 func TestOtherCapitalsDoNotReplaceAFieldThatTheInputHas(t *testing.T) {
 	t.Parallel()
 	paths := fieldPaths{key: path{"user"}}
-	keys := ""
+	var keys []string
 	for _, line := range []string{`{"USER":"a"}`, `{"user":"b","User":"x"}`, `{"User":"x"}`, `{"User":{}}`, `{"user":"c"}`} {
 		e, err := paths.newEvent([]byte(line))
 		must(t, err)
-		keys += e.Key + ","
+		keys = append(keys, e.Key)
 	}
-	if keys != "a,b,,,c," {
-		t.Errorf("the keys are %s", keys)
+	if !slices.Equal(keys, []string{"a", "b", "", "", "c"}) {
+		t.Errorf("the keys are %q", keys)
 	}
 }
