@@ -163,7 +163,8 @@ func clickThroughPurge(v *visitor) {
 	v.click(billingPage, "pause-key", "key="+acme)
 	contains(v.t, v.click(billingPage, "give-up-key", ""),
 		"2 events given up. This leaves 200 matching events that the group has not reached yet, and 1 matching event that is scheduled.")
-	contains(v.t, v.click("scheduled?stream=orders", "cancel", ""), "1 scheduled event cancelled.")
+	cancel := v.send(http.MethodGet, v.find("scheduled?stream=orders", `cancel\?`), "")
+	contains(v.t, v.submit(cancel, ""), "1 scheduled event cancelled.")
 	v.fixHandler()
 	v.restart()
 	v.await("giving up leaves nothing", func() bool { return !strings.Contains(v.click(billingPage, "give-up-key", ""), "leave") })
