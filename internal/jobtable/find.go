@@ -97,7 +97,11 @@ func (t *Table) FindSlots(ctx context.Context, stream *Stream, group string, eve
 	slots := make([]Slot, len(events))
 	candidates := make([][]string, len(events))
 	var ids []string
+	detail := State
 	for i, e := range events {
+		if isOccurrence(e.ID) && !isPeriodic(e) {
+			detail = WithArgs // for isInOtherClass
+		}
 		id := stream.JobID(e.ID)
 		candidates[i] = []string{id}
 		if e.Sequence > 0 {
@@ -106,7 +110,7 @@ func (t *Table) FindSlots(ctx context.Context, stream *Stream, group string, eve
 		}
 		ids = append(ids, candidates[i]...)
 	}
-	rows, err := t.Find(ctx, State, ids...)
+	rows, err := t.Find(ctx, detail, ids...)
 	if err != nil {
 		return nil, err
 	}
@@ -166,11 +170,18 @@ func isOccurrence(id string) bool {
 	return false
 }
 
+func isPeriodic(e *match.Event) bool { return e.Metadata[PeriodicEntry] != "" }
+
 // isInOtherClass reports whether a row that has the ID of the event's job is the same occurrence in another class of the queue.
+// It is enough that one of them has the PeriodicEntry, because the other may come from rheo.Stream.Repeat.
 func (r *Row) isInOtherClass(stream *Stream, e *match.Event) bool {
 	isOfQueue := cmp.Or(r.queueID, r.StreamID) == cmp.Or(stream.QueueID, stream.ID)
-	isSameJob := e.Metadata[PeriodicEntry] != "" && r.Type == e.Type && (r.Key == e.Key || r.IsErased)
-	return isOfQueue && r.StreamID != stream.ID && isSameJob
+	if !isOfQueue || r.StreamID == stream.ID {
+		return false
+	}
+	own := r.Event(1)
+	isSameJob := r.Type == e.Type && (r.Key == e.Key || r.IsErased)
+	return isSameJob && (isPeriodic(e) || isPeriodic(&own))
 }
 
 // FindAdded returns the rows that jobs have got since they were found without one.

@@ -81,6 +81,27 @@ func TestOccurrenceRunsOnceWhenItsPriorityChanges(t *testing.T) {
 	}
 }
 
+// A program moves from Stream.Repeat, whose events aren't marked as periodic, to Table.Repeat with a priority.
+func TestOccurrenceFromTheStreamRunsOnce(t *testing.T) {
+	onEachDatabase(t, func(b *testbed) {
+		m := b.openMailer(jobs.High)
+		log := new(workLog)
+		for i, order := range [][]jobs.Priority{{jobs.Normal, jobs.High}, {jobs.High, jobs.Normal}} {
+			for _, priority := range order {
+				event := Export.New("key", "digest")
+				event.ID = fmt.Sprintf("digest/2030-01-0%dT08:00:00Z", i+1)
+				if priority == jobs.High {
+					event.Metadata = map[string]string{"rheo_periodic": "true"}
+				}
+				_, err := m.classStream(priority).Append(b.t.Context(), event)
+				must(b.t, err)
+				m.drain(m.route(log.workFor(0, nil), succeed), nil)
+			}
+		}
+		expect(b.t, log.String(), "2 digest")
+	})
+}
+
 func TestStartingNowRunsOnceWhenItsPriorityChanges(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		times := rheo.StartingNow(fixedTimes{time.Now().Add(-time.Hour), time.Now().Add(time.Hour)})
