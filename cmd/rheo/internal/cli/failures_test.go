@@ -188,6 +188,7 @@ func TestDescribePending(t *testing.T) {
 			"in flight, handled by c; before: no":  {Consumer: "c", Until: later, Attempts: 1, LastError: "no"},
 			"in 1m30s, no":                         {Until: later, Attempts: 1, LastError: "no"},
 			"now, no":                              {Attempts: 1, LastError: "no"},
+			"in 1m30s, no error text":              {Until: later, Attempts: 1},
 			"now, waits for a consumer":            {},
 			"in 1m30s, deferred without a failure": {Until: later},
 		} {
