@@ -125,15 +125,11 @@ func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// We route by the last path segment and use only relative links, so that the dashboard can be mounted anywhere.
 	name := r.URL.Path[strings.LastIndexByte(r.URL.Path, '/')+1:]
 	page, isPage := pages[name]
-	action, isAction := actions[name]
-	jobAction, isJobAction := jobActions[name]
+	_, isAction := actions[name]
+	_, isJobAction := jobActions[name]
 	switch {
-	case isJobAction && r.Method == http.MethodPost:
-		d.serveJobAction(w, r, jobAction)
-	case name == cancel && r.Method == http.MethodPost:
-		d.newView(r).serveCancel(w, r)
-	case isAction && r.Method == http.MethodPost:
-		d.serveAction(w, r, action)
+	case r.Method == http.MethodPost && (isAction || isJobAction || name == cancel):
+		d.servePost(w, r, name)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		http.Error(w, "use GET", http.StatusMethodNotAllowed)
 	case isPage && page.isLive && strings.Contains(r.Header.Get("Accept"), "text/event-stream"):

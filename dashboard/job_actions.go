@@ -194,15 +194,8 @@ func describeStatuses(plan *jobs.Plan) string {
 	return "By status: " + strings.Join(parts, ", ") + "."
 }
 
-func (d *Dashboard) serveJobAction(w http.ResponseWriter, r *http.Request, a *jobAction) {
-	v := d.newView(r)
-	if v.User == "" {
-		http.Error(w, "you have read-only access", http.StatusForbidden)
-		return
-	}
+func (v *view) serveJobAction(ctx context.Context, w http.ResponseWriter, r *http.Request, a *jobAction) {
 	s := parseJobSearch(v.Query)
-	ctx, cancel := newActionContext(r)
-	defer cancel()
 	t := ticket(r.PostFormValue(ticketField))
 	plan, gone, err := v.planCountedJobs(ctx, a, &s, r.PostFormValue(countedField))
 	if err == nil {

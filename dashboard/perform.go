@@ -29,13 +29,26 @@ type outcome struct {
 	isCut                 bool   // the events couldn't all be read in time
 }
 
-// serveAction performs an action, and shows its result.
-func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action) {
+// servePost performs the named action, and shows its result.
+func (d *Dashboard) servePost(w http.ResponseWriter, r *http.Request, name string) {
 	v := d.newView(r)
 	if v.User == "" {
 		http.Error(w, "you have read-only access", http.StatusForbidden)
 		return
 	}
+	ctx, stop := newActionContext(r)
+	defer stop()
+	switch {
+	case name == cancel:
+		v.serveCancel(ctx, w, r)
+	case jobActions[name] != nil:
+		v.serveJobAction(ctx, w, r, jobActions[name])
+	default:
+		v.serveAction(ctx, w, r, actions[name])
+	}
+}
+
+func (v *view) serveAction(ctx context.Context, w http.ResponseWriter, r *http.Request, a action) {
 	s, err := parseSelection(v.Query)
 	if r.ParseForm() != nil {
 		err = errIncomplete
@@ -47,12 +60,10 @@ func (d *Dashboard) serveAction(w http.ResponseWriter, r *http.Request, a action
 	if a.Name == replay && v.recountChangedReplay(w, r) || a.Name == pauseKey && v.askAboutSpaces(w, r) {
 		return
 	}
-	ctx, cancel := newActionContext(r)
-	defer cancel()
 	began := time.Now()
 	result, err := v.perform(ctx, a, &s, r.Form)
-	d.reads.forget()
-	left := redriveplan.New(ctx, d.group(s.groupID), err)
+	v.reads.forget()
+	left := redriveplan.New(ctx, v.group(s.groupID), err)
 	if err == nil || left != nil || result.done > 0 || errors.Is(err, rheo.ErrAmbiguous) {
 		v.logAction(ctx, a, &s, r.Form, result.done)
 	}

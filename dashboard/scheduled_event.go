@@ -134,13 +134,7 @@ func (v *view) confirmCancel(ctx context.Context) (any, error) {
 	}, nil
 }
 
-func (v *view) serveCancel(w http.ResponseWriter, r *http.Request) {
-	if v.User == "" {
-		http.Error(w, "you have read-only access", http.StatusForbidden)
-		return
-	}
-	ctx, stop := newActionContext(r)
-	defer stop()
+func (v *view) serveCancel(ctx context.Context, w http.ResponseWriter, r *http.Request) {
 	id := v.scheduledID()
 	t := ticket(r.PostFormValue(ticketField))
 	if err := v.runCancel(ctx, id, t, r.PostFormValue(versionField)); err != nil {
