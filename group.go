@@ -300,7 +300,8 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if err != nil {
 		return err
 	}
-	c.MaxAttempts = g.keepRaisedAttempts(ctx, &stream, c.MaxAttempts)
+	chosenAttempts := c.MaxAttempts
+	c.MaxAttempts = g.keepRaisedAttempts(ctx, &stream, chosenAttempts)
 	after, err := g.stream.resolveIn(ctx, &stream, start)
 	if err != nil {
 		return err
@@ -322,11 +323,16 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	}
 	g.noteLeftOutTypes(ctx, &result.After.Filter, &c.Filter)
 	c.Filter = g.keepTypes(&result.After.Filter, c.Filter)
-	hidesEvents := !result.After.Filter.covers(&c.Filter)
-	logIgnored(ctx, g.newLogger(), revisions{wanted: c.Revision, stored: result.After.Revision}, listIgnored(result.After, c), hidesEvents)
+	if c.Revision != 0 { // otherwise nothing was ignored, and comparing long filters takes time
+		hidesEvents := !result.After.Filter.covers(&c.Filter)
+		logIgnored(ctx, g.newLogger(), revisions{wanted: c.Revision, stored: result.After.Revision}, listIgnored(result.After, c), hidesEvents)
+	}
 	logUnset(ctx, g.newLogger(), listUnset(result.After, c))
 	if c.StrictOrder && !result.After.StrictOrder && c.Revision == 0 { // with a revision, logIgnored warns instead
 		g.newLogger().WarnContext(ctx, "the store has not kept StrictOrder, so Reject still makes dead letters; upgrade the store")
+	}
+	if err == nil && (c.Revision == 0 || c.Revision >= result.After.Revision) {
+		err = g.adoptRaisedAttempts(ctx, &stream, chosenAttempts)
 	}
 	// Follow the changes even if err is set, because a retried call would no longer see them.
 	orderingErr := g.followOrderingChange(ctx, result)

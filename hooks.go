@@ -29,6 +29,7 @@ func init() {
 		WithReplayEnd:       withReplayEnd,
 		RetryNow:            (*Group).retryEventsNow,
 		EndKeyThrottle:      (*Group).endKeyThrottle,
+		RaiseAttempts:       (*Group).setRaisedAttempts,
 		CancelVersion:       (*Client).cancelVersion,
 		SimulateProcess:     func(c *Client) { c.consumers.SimulateProcess() },
 	}

@@ -46,6 +46,32 @@ func (g *Group) keepRaisedAttempts(ctx context.Context, stream *StreamInfo, want
 	return info.Config.MaxAttempts
 }
 
+// setRaisedAttempts sets the limit for a policy of package jobs. Unlike EnsureGroup, it doesn't choose it for all types.
+func (g *Group) setRaisedAttempts(ctx context.Context, info *GroupInfo, limit int) error {
+	c := &GroupConfig{MaxAttempts: limit, Ordering: info.Config.Ordering}
+	err := c.checkLimits()
+	if err == nil {
+		_, err = g.storeConfig(store.AllowPending(ctx), c, make([]int64, len(info.Partitions)), nil)
+	}
+	return g.wrapError("raise the attempts of", err)
+}
+
+// adoptRaisedAttempts gives all types the limit that a policy has raised the group to, if that is the one that was chosen.
+func (g *Group) adoptRaisedAttempts(ctx context.Context, stream *StreamInfo, chosen int) error {
+	pool := g.stream.client.store.findJobPool()
+	for _, table := range stream.JobTables {
+		isRaised := table.RaisedFrom != 0 && table.RaisedFrom != table.RaisedTo
+		if pool == nil || table.Group != g.name || !isRaised || table.RaisedTo != chosen {
+			continue
+		}
+		table.RaisedFrom = 0
+		if err := pool.RecordQueue(ctx, g.stream.name, jobtable.Queue(table)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // groupJobs is the rows of one group.
 type groupJobs struct {
 	group  *Group

@@ -87,7 +87,7 @@ func (c *companion) raiseAttempts(ctx context.Context, record jobtable.Queue, hi
 	c.formerAttempts.Store(int64(record.RaisedFrom))
 	switch {
 	case isTooLow:
-		err = c.storeAttempts(ctx, record, &info.Config, highest)
+		err = c.storeAttempts(ctx, record, &info, highest)
 	case record.IsRaising() && !c.isRunning.Load(): // only after a restart, so that a deploy's old processes don't interfere
 		err = c.endInterruptedRaise(ctx, record, stored)
 	}
@@ -111,20 +111,19 @@ func (c *companion) readFormerAttempts(ctx context.Context) error {
 // storeAttempts changes the group and the stream's record, which can't share a transaction. The record must explain the
 // group's limit wherever a crash stops us. If that limit is already a raised one, the record therefore first says that
 // it is changing (see [jobtable.Queue.IsRaising]), and gets the new value last.
-func (c *companion) storeAttempts(ctx context.Context, record jobtable.Queue, config *rheo.GroupConfig, limit int) error {
+func (c *companion) storeAttempts(ctx context.Context, record jobtable.Queue, info *rheo.GroupInfo, limit int) error {
 	if limit == endlessAttempts {
 		limit = -1
 	}
 	record.RaisedTo = limit
 	interim := record
-	if config.MaxAttempts != record.RaisedFrom {
+	if info.Config.MaxAttempts != record.RaisedFrom {
 		interim.RaisedTo = record.RaisedFrom
 	}
 	if err := c.pool.RecordQueue(ctx, c.stream.Name(), interim); err != nil {
 		return err
 	}
-	// Without the ordering, EnsureGroup would log it as a setting that the program lacks.
-	_, err := c.stream.EnsureGroup(ctx, c.group.Name(), &rheo.GroupConfig{MaxAttempts: limit, Ordering: config.Ordering})
+	err := rheohook.Funcs.RaiseAttempts(c.group, ctx, info, limit)
 	if err != nil || interim == record {
 		return err
 	}

@@ -39,6 +39,8 @@ type Funcs[Client, Store, Group, GroupInfo, Delivery, PendingEvent, DeadLetter, 
 	RetryNow func(g *Group, ctx context.Context, events ...PendingEvent) (int, error)
 	// EndKeyThrottle is the second half of rheo.Group.RetryKeyNow.
 	EndKeyThrottle func(g *Group, ctx context.Context, key string) (wasThrottled bool, err error)
+	// RaiseAttempts sets the MaxAttempts of the group that info describes, on behalf of a job's policy.
+	RaiseAttempts func(g *Group, ctx context.Context, info *GroupInfo, limit int) error
 	// CancelVersion is like rheo.Stream.Cancel, but does nothing unless the scheduled event still has this version.
 	CancelVersion func(c *Client, ctx context.Context, stream, key, name, version string) (bool, error)
 

@@ -126,3 +126,23 @@ func TestRaisedAttemptsEndWithTheirPolicy(t *testing.T) {
 		expect(b.t, info.Config.MaxAttempts, 2)
 	})
 }
+
+func TestChoosingTheRaisedLimitAppliesItToAllTypes(t *testing.T) {
+	for _, c := range []struct{ revision, want int }{{0, 8}, {3, 8}, {1, 3}} {
+		t.Run(fmt.Sprint("revision ", c.revision), func(t *testing.T) {
+			inFakeTime(t, func(b *testbed) {
+				m := b.openMailer()
+				m.configure("mail", &rheo.GroupConfig{MaxAttempts: 3, MaxRetryDelay: time.Second, Revision: 2})
+				fail := func(context.Context, *rheo.Delivery, string) error { return errBusy }
+				m.start(rheo.Route(
+					jobs.Handle(m.Table, Export, fail, rheo.Policy{MaxAttempts: 8}), jobs.Handle(m.Table, Import, fail, rheo.Policy{}),
+				), &rheo.ConsumerOptions{IgnoreOutages: true})
+				expect(b.t, m.awaitStatus(m.add(Import.New("", "")), jobs.Failed).Attempt, 3)
+
+				m.configure("mail", &rheo.GroupConfig{MaxAttempts: 8, Revision: c.revision})
+				passTime(2 * time.Minute)
+				expect(b.t, m.awaitStatus(m.add(Import.New("", "")), jobs.Failed).Attempt, c.want)
+			})
+		})
+	}
+}
