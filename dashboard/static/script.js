@@ -34,8 +34,13 @@ function merge(old, now) {
 function isCalm(old, now) {
   const subject = old.dataset?.subject;
   if (!subject) return old.dataset && "calm" in old.dataset;
-  const isOfEvent = link => new URL(link.getAttribute("href"), location).searchParams.get("event") === old.dataset.event;
-  return subject !== now.dataset?.subject && [...now.ownerDocument.querySelectorAll('a[href*="event="]')].some(isOfEvent);
+  return subject !== now.dataset?.subject && linkedEvents.has(old.dataset.event);
+}
+
+// nameEvent returns the stream and the position of a link's event, as in a panel's data-event.
+function nameEvent(link) {
+  const query = new URL(link.getAttribute("href"), location).searchParams;
+  return (query.get("of-stream") ?? query.get("stream")) + " " + query.get("event");
 }
 
 // While a calm part waits, nothing in it may move. Rows that keep their size can still change.
@@ -56,7 +61,7 @@ function hideRemoved(rows, ids, most) {
 }
 
 // The server sends the page again when it has changed.
-let updates, latest, trouble, isWaiting, pausedAt;
+let updates, latest, trouble, isWaiting, pausedAt, linkedEvents;
 const state = document.querySelector(".live");
 
 function showLatest() {
@@ -68,6 +73,7 @@ function showLatest() {
   // A steady part doesn't shrink, so that a message that comes and goes doesn't keep moving what is below it.
   for (const part of document.querySelectorAll("[data-steady]")) part.style.minHeight = part.offsetHeight + "px";
   isWaiting = false;
+  linkedEvents = new Set([...page.querySelectorAll('a[href*="event="]')].map(nameEvent)); // before merge takes parts out of the page
   for (const id of ["nav", "main"]) merge(document.getElementById(id), page.getElementById(id));
   pausedAt = isWaiting ? pausedAt ?? new Date().toLocaleTimeString() : undefined;
   if (updates.readyState !== EventSource.OPEN) return;

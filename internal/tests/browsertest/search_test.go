@@ -331,20 +331,37 @@ func TestPanelStaysOnItsEvent(t *testing.T) {
 	b.waitFor(key + ` == "person-0" && document.querySelector("#event .state-flight")`)
 }
 
-func TestErasedEventLeavesThePanelUnderTheMouse(t *testing.T) {
+func TestPanelUnderTheMouseStaysUntilItsEventIsErased(t *testing.T) {
 	t.Parallel()
+	t.Run("alone", func(t *testing.T) { checkPanelUnderTheMouse(t, "people") })
+	t.Run("same position in another stream", func(t *testing.T) { checkPanelUnderTheMouse(t, "visitors", "people") })
+}
+
+func checkPanelUnderTheMouse(t *testing.T, streams ...string) {
+	t.Helper()
 	s := startShop(t, memstore.New(nil))
-	people := s.createStream("people", nil, newPeople(2)...)
 	reject := func(context.Context, *rheo.Delivery) error { return rheo.Reject(errors.New("no mailbox")) }
-	mailer := s.startGroup(people, "mailer", nil, reject)
-	await.Within(t, patience, "two dead letters", func() bool { return s.readInfo(mailer).DeadLetters == 2 })
+	for _, name := range streams {
+		stream := s.createStream(name, &rheo.StreamConfig{Partitions: 1}, rheo.Event{Key: "one-of-" + name})
+		mailer := s.startGroup(stream, "mailer", nil, reject)
+		await.Within(t, patience, "a dead letter", func() bool { return s.readInfo(mailer).DeadLetters == 1 })
+	}
 	const key = `document.querySelector("#event dd.mono")`
 	b := newTab(t, s.url, lightDesktop)
 	b.open("dead-letters")
-	b.see("2 dead letters")
+	b.see(fmt.Sprint(len(streams), " dead letter"))
 	b.pointAt(key)
 	shown := evaluate[string](b, key+".innerText")
-	_, err := people.EraseKeys(t.Context(), shown)
+	stream := s.client.Stream(strings.TrimPrefix(shown, "one-of-"))
+
+	_, err := stream.Append(t.Context(), rheo.Event{Key: "newcomer"})
+	must(t, err)
+	b.see(fmt.Sprint(len(streams)+1, " dead letters"))
+	if now := evaluate[string](b, key+".innerText"); now != shown {
+		t.Fatalf("the panel has turned from %s to %s", shown, now)
+	}
+
+	_, err = stream.EraseKeys(t.Context(), shown)
 	must(t, err)
 	b.waitFor(fmt.Sprintf("!document.body.innerText.includes(%q)", shown))
 }
