@@ -114,6 +114,34 @@ func TestChangedReplayIsCountedAgain(t *testing.T) {
 	})
 }
 
+func TestReplayIncludesEventsFromTheFuture(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		group := b.createBilling(1, nil, "a")
+		must(group.Stream().Append(b.Context(), rheo.Event{Timestamp: time.Now().Add(2 * time.Hour)}))
+		b.consume(group, rejectAll)
+		b.pass(time.Minute)
+		b.see("replay?before=2100-01-01&"+ofBilling, "Replay 2 events", "--before 2100-01-01T", "sequence &lt;= 2")
+		page := b.see("replay?since=2000-01-01T01:00:00Z&"+ofBilling, "Replay 1 event<", "sequence &lt;= 2")
+		b.see(b.submit(page, "").Header().Get("Location"), "1 event will be delivered again.")
+	})
+}
+
+func TestTypedKeyLeadsToItsCurrentPause(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		group := b.createBilling(1, nil, "a")
+		if err := group.PauseKey(b.Context(), "a", "audit", time.Now().Add(time.Hour)); err != nil {
+			b.Fatal(err)
+		}
+		refusal := b.press("pause-key?"+ofBilling, "key=a").Body.String()
+		links := findAll(`href="(confirm[^"]*)"`, refusal)
+		if len(links) != 1 {
+			b.Fatal(refusal)
+		}
+		page := b.see(links[0], "The current pause", "audit")
+		b.see(b.submit(page, "for=2h").Header().Get("Location"), "You have paused the key.")
+	})
+}
+
 func TestOrderedReplaySaysWhatFollows(t *testing.T) {
 	withDashboard(t, func(b *testbed) {
 		group := b.createBilling(1, &rheo.GroupConfig{Ordering: rheo.OrderingKey}, "a", "a")

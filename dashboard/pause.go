@@ -103,11 +103,13 @@ func (v *view) runPause(ctx context.Context, a action, g *rheo.GroupInfo, form u
 	return result, err
 }
 
+var errOtherPause = fmt.Errorf("%w: there is a pause that the confirmation didn't show", rheo.ErrConflict)
+
 func describeOtherPause(reason string) error {
 	if reason == "" {
 		return fmt.Errorf("%w: the pause that the confirmation showed has already ended", rheo.ErrConflict)
 	}
-	return fmt.Errorf("%w: there is a pause that the confirmation didn't show: %.200q", rheo.ErrConflict, reason)
+	return fmt.Errorf("%w: %.200q", errOtherPause, reason)
 }
 
 func (v *view) parsePause(form url.Values) (reason string, until time.Time, err error) {

@@ -68,6 +68,9 @@ func (v *view) serveAction(ctx context.Context, w http.ResponseWriter, r *http.R
 		v.logAction(ctx, a, &s, r.Form, result.done)
 	}
 	back := s.returnURL(a)
+	if a.Name == pauseKey && errors.Is(err, errOtherPause) { // to a confirmation that shows it
+		back = v.offerForKey(s.groupID, r.Form.Get("key"), pauseKey)[0].URL
+	}
 	switch {
 	case left != nil:
 		v.serveOvertaken(w, r, &s, &result, left)

@@ -67,11 +67,10 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	fixed := page.Search.withFixedTimes()
 	isOne := slices.ContainsFunc(fixed.Conditions, func(c condition) bool { return c.Field == "sequence" && c.Op == "=" })
 	before, _ := parseTime(fixed.Before) // checkSearch has accepted it
-	reachesPresent := !isOne && (before.IsZero() || before.After(time.Now()))
+	now := time.Now()
+	reachesPresent := !isOne && (before.IsZero() || before.After(now))
 	isEndless := reachesPresent && isOrdered(&g.Config)
-	if reachesPresent && !isEndless { // so that the command has an end too
-		fixed.Before = time.Now().UTC().Format(time.RFC3339Nano)
-	}
+	endsNow := reachesPresent && !isEndless // the command needs an end too
 	filter, err := v.parseReplay(&fixed)
 	if err != nil {
 		return nil, err
@@ -89,10 +88,12 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	}
 	hasJobs := slices.Contains(v.Progress.findStream(id.Stream).jobGroups(), id.Group)
 	var eventIDs []string
-	hasUnreached := false
+	needsSequence := endsNow && filter.Since.After(now) // no time can serve as the command's end
 	page.IsMore, err = v.visitReplayed(ctx, g, filter, func(e *rheo.Event) {
-		if e.Partition >= len(g.Partitions) || e.Sequence > findLastReached(&g.Partitions[e.Partition]) {
-			hasUnreached = true
+		isReached := e.Partition < len(g.Partitions) && e.Sequence <= findLastReached(&g.Partitions[e.Partition])
+		isInTime := !endsNow || e.Timestamp.Before(now)
+		needsSequence = needsSequence || isReached != isInTime
+		if !isReached {
 			return
 		}
 		page.Count++
@@ -100,13 +101,17 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 			eventIDs = append(eventIDs, e.ID)
 		}
 	})
-	if err == nil && hasJobs {
-		page.Skipped = v.describeSkippedJobs(ctx, id, &fixed, eventIDs, page.IsMore)
+	ended := fixed
+	if endsNow && !needsSequence {
+		ended.Before = now.UTC().Format(time.RFC3339Nano)
 	}
-	page.Command = v.replayCommand(g, &fixed, hasUnreached && !isEndless)
+	if err == nil && hasJobs {
+		page.Skipped = v.describeSkippedJobs(ctx, id, &ended, eventIDs, page.IsMore)
+	}
+	page.Command = v.replayCommand(g, &ended, needsSequence && !isEndless)
 	if page.Command == "" {
-		page.Notes = append(page.Notes, "No command selects exactly these events, because the group has yet to reach other matches. "+
-			"To get one, set an earlier end.")
+		page.Notes = append(page.Notes, "No command selects exactly these events, because the group has yet to reach other matches, "+
+			"or because some have a time in the future. To get one, set an earlier end.")
 	}
 	q := fixed.query(id.Stream)
 	q.Set("group", id.Group)
