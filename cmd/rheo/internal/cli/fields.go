@@ -97,11 +97,19 @@ func (f *fieldPaths) newEvent(text []byte) (e rheo.ScheduledEvent, err error) {
 			return e, err
 		}
 		if field.isNeeded && field.at != nil && *field.to == "" {
-			return e, fmt.Errorf("there is nothing at %s %s%s", field.flag, field.at.String(), suggestPath(document, field.at, "this line"))
+			return e, fmt.Errorf("there is nothing at %s %s%s", field.flag, field.at.String(), f.suggest(document, field.at))
 		}
 	}
-	e.Timestamp, err = findTime(f.hideSimilar(document, f.time), f.time, f.times)
+	e.Timestamp, err = f.findTime(document)
 	return e, err
+}
+
+// suggest is like suggestPath, but also suggests a field that hideSimilar hides.
+func (f *fieldPaths) suggest(document any, p path) string {
+	if hasPath(f.hideSimilar(document, p), p) {
+		return ""
+	}
+	return describeFields(document, p, "this line")
 }
 
 // hideSimilar returns nil instead of a document that lacks the exact path, once an earlier line has had it. A field with other
@@ -157,18 +165,19 @@ func findText(document any, p path, flag string) (string, error) {
 	}
 }
 
-func findTime(document any, p path, reader times.Reader) (time.Time, error) {
+func (f *fieldPaths) findTime(document any) (time.Time, error) {
+	p := f.time
 	if p == nil {
 		return time.Time{}, nil
 	}
-	value, _, err := findValue(document, p)
+	value, _, err := findValue(f.hideSimilar(document, p), p)
 	if err != nil {
 		return time.Time{}, fmt.Errorf("--time %s: %w", p.String(), err)
 	}
 	if value == nil {
-		return time.Time{}, fmt.Errorf("there is nothing at --time %s%s", p.String(), suggestPath(document, p, "this line"))
+		return time.Time{}, fmt.Errorf("there is nothing at --time %s%s", p.String(), f.suggest(document, p))
 	}
-	t, err := reader.Parse(fmt.Sprint(value))
+	t, err := f.times.Parse(fmt.Sprint(value))
 	if err != nil {
 		return time.Time{}, fmt.Errorf("--time %s: %s %w", p.String(), formatJSON(value), err)
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -132,5 +133,15 @@ func TestOtherCapitalsDoNotReplaceAFieldThatTheInputHas(t *testing.T) {
 	}
 	if !slices.Equal(keys, []string{"a", "b", "", "", "c"}) {
 		t.Errorf("the keys are %q", keys)
+	}
+}
+
+func TestFieldWithOtherCapitalsIsSuggested(t *testing.T) {
+	t.Parallel()
+	for _, paths := range []fieldPaths{{id: path{"at"}}, {time: path{"at"}}} {
+		_, err := paths.newEvent([]byte(`{"at":"2030-01-07T08:00:00Z"}`))
+		must(t, err)
+		_, err = paths.newEvent([]byte(`{"At":"2030-01-07T08:00:00Z"}`))
+		contains(t, fmt.Sprint(err), "this line has At (did you mean At?)")
 	}
 }
