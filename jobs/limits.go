@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -100,12 +101,16 @@ func (c *companion) raiseAttempts(ctx context.Context, record jobtable.Queue, hi
 
 // readFormerAttempts is for a table from New, whose group may have been raised while its program used Open.
 func (c *companion) readFormerAttempts(ctx context.Context) error {
-	for _, record := range c.known.Load().Queues {
-		if record.Name == c.table.Name && record.Group == c.group.Name() {
-			return c.raiseAttempts(ctx, record, 0)
-		}
+	wasRaised := func(record jobtable.Queue) bool { return record.Group == c.group.Name() && record.RaisedTo != 0 }
+	if !slices.ContainsFunc(c.known.Load().Queues, wasRaised) {
+		return nil
 	}
-	return nil
+	infos, err := rheohook.Jobs.ReadStreams(c.stream.Client(), ctx, c.stream.Name())
+	if err != nil {
+		return err
+	}
+	record, _, _ := c.findRecord(infos)
+	return c.raiseAttempts(ctx, record, 0)
 }
 
 // storeAttempts changes the group and the stream's record, which can't share a transaction. The record must explain the

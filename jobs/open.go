@@ -29,7 +29,8 @@ const (
 // Beyond what it does for a table from [New], [Table.Run] then does the following:
 //
 //   - It raises the group's MaxAttempts and the consumer's HandlerTimeout to the highest of the policies that you have
-//     passed to [Handle]. The other types keep the limits that they would have had.
+//     passed to [Handle]. The other types keep the limits that they would have had, until you set the group's
+//     MaxAttempts yourself. Group.Info shows the raised value, so leave it out if you pass that config to EnsureGroup.
 //   - It removes the jobs that finished longer ago than the stream's MaxAge. A job stays while its event is in the log or
 //     its batch is unfinished, and a failed job stays until you discard its dead letter.
 //   - It runs the jobs of every priority that the queue has, even one that only another process has asked for.

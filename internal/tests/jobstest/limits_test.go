@@ -128,7 +128,7 @@ func TestRaisedAttemptsEndWithTheirPolicy(t *testing.T) {
 }
 
 func TestChoosingTheRaisedLimitAppliesItToAllTypes(t *testing.T) {
-	for _, c := range []struct{ revision, want int }{{0, 8}, {3, 8}, {1, 3}} {
+	for _, c := range []struct{ revision, want int }{{0, 8}, {3, 8}, {2, 3}, {1, 3}} {
 		t.Run(fmt.Sprint("revision ", c.revision), func(t *testing.T) {
 			inFakeTime(t, func(b *testbed) {
 				m := b.openMailer()
@@ -145,4 +145,23 @@ func TestChoosingTheRaisedLimitAppliesItToAllTypes(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestQueueFromNewNoticesThatTheRaisedLimitWasChosen(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		m := b.openMailer()
+		own := &rheo.GroupConfig{MaxAttempts: 3, MaxRetryDelay: time.Second}
+		m.configure("mail", own)
+		m.drain(rheo.Route(jobs.Handle(m.Table, Export, succeed, rheo.Policy{MaxAttempts: 8})), nil)
+		var err error
+		m.Table, err = jobs.New(b.t.Context(), m.configure("mail", own), m.txs, nil)
+		must(b.t, err)
+		fail := func(context.Context, *rheo.Delivery, string) error { return errBusy }
+		m.start(m.route(fail, fail), &rheo.ConsumerOptions{IgnoreOutages: true})
+		expect(b.t, m.awaitStatus(m.add(Import.New("", "")), jobs.Failed).Attempt, 3)
+
+		m.configure("mail", &rheo.GroupConfig{MaxAttempts: 8})
+		passTime(2 * time.Minute)
+		expect(b.t, m.awaitStatus(m.add(Import.New("", "")), jobs.Failed).Attempt, 8)
+	})
 }
