@@ -333,8 +333,12 @@ func TestPanelStaysOnItsEvent(t *testing.T) {
 
 func TestPanelUnderTheMouseStaysUntilItsEventIsErased(t *testing.T) {
 	t.Parallel()
-	t.Run("alone", func(t *testing.T) { checkPanelUnderTheMouse(t, "people") })
-	t.Run("same position in another stream", func(t *testing.T) { checkPanelUnderTheMouse(t, "visitors", "people") })
+	for name, streams := range map[string][]string{"alone": {"people"}, "same position in another stream": {"visitors", "people"}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			checkPanelUnderTheMouse(t, streams...)
+		})
+	}
 }
 
 func checkPanelUnderTheMouse(t *testing.T, streams ...string) {
