@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -126,6 +127,7 @@ func serveRecordedPage(t *testing.T, page string) string {
 			return
 		}
 		w.Header().Set("Content-Type", "text/event-stream")
+		_, _ = io.WriteString(w, "data: "+strings.ReplaceAll(page, "\n", "\ndata: ")+"\n\n") // a page is live from its first update
 		_ = http.NewResponseController(w).Flush()
 		<-t.Context().Done()
 	})
