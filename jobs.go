@@ -60,8 +60,8 @@ func (g *Group) setRaisedAttempts(ctx context.Context, info *GroupInfo, limit in
 // before the group's change, because a retry of an interrupted call would find its Revision used up.
 func (g *Group) adoptRaisedAttempts(ctx context.Context, stream *StreamInfo, wanted *GroupConfig) error {
 	i := slices.IndexFunc(stream.JobTables, func(table JobTable) bool {
-		isRaised := table.RaisedFrom != 0 && table.RaisedFrom != table.RaisedTo
-		return table.Group == g.name && isRaised && table.RaisedTo == wanted.MaxAttempts
+		record := jobtable.Queue(table)
+		return record.Group == g.name && !record.IsRaising() && record.HasRaised(wanted.MaxAttempts)
 	})
 	pool := g.stream.client.store.findJobPool()
 	if i < 0 || pool == nil {

@@ -55,7 +55,7 @@ func (s *pathSearch) checkFound() error {
 	document, _ := decodeJSON(s.first)
 	f := s.missing[0]
 	return fmt.Errorf("no line has the field %s; %s takes the path of a field, not a value%s",
-		f.path.String(), f.flag, suggestPath(document, f.path, "the first line"))
+		f.path.String(), f.flag, describeFields(document, f.path, "the first line"))
 }
 
 // bufferedRecords buffers a pipe's records until every path has appeared. It uses a temporary file to bound its memory

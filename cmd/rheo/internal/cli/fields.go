@@ -104,7 +104,7 @@ func (f *fieldPaths) newEvent(text []byte) (e rheo.ScheduledEvent, err error) {
 	return e, err
 }
 
-// suggest is like suggestPath, but also suggests a field that hideSimilar hides.
+// suggest lists the line's fields if it lacks the path, and returns "" if the field is merely empty.
 func (f *fieldPaths) suggest(document any, p path) string {
 	if hasPath(f.hideSimilar(document, p), p) {
 		return ""
@@ -214,16 +214,8 @@ func hasPath(document any, p path) bool {
 	return exists || err != nil
 }
 
-// suggestPath returns a suffix for a missing-path error, which lists the document's fields and suggests the closest.
+// describeFields returns a suffix for a missing-path error, which lists the document's fields and suggests the closest.
 // where names the document, as in "this line".
-func suggestPath(document any, p path, where string) string {
-	if hasPath(document, p) {
-		return ""
-	}
-	return describeFields(document, p, where)
-}
-
-// describeFields is like suggestPath, for a path that is known to be missing.
 func describeFields(document any, p path, where string) string {
 	const most = 20
 	fields := listFields(document, nil)

@@ -179,8 +179,8 @@ func (a *app) ensureGroup(
 	return a.printResult(info, text, name, stream.Name(), countOf(info.Unfinished, "event"))
 }
 
-// readJobTables returns nil on error, because it only decides the wording. The tables record which MaxAttempts applies to the
-// job types without a policy.
+// readJobTables returns the stream's job tables, which record the MaxAttempts of the job types without a policy. It returns nil
+// on error, because they only decide the wording.
 func readJobTables(ctx context.Context, stream *rheo.Stream) []rheo.JobTable {
 	info, _ := stream.Info(ctx)
 	return info.JobTables
