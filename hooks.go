@@ -30,7 +30,6 @@ func init() {
 		RetryNow:            (*Group).retryEventsNow,
 		EndKeyThrottle:      (*Group).endKeyThrottle,
 		RaiseAttempts:       (*Group).setRaisedAttempts,
-		CancelVersion:       (*Client).cancelVersion,
 		SimulateProcess:     func(c *Client) { c.consumers.SimulateProcess() },
 	}
 	storehook.RegisteredForJobs = storehook.JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, StreamInfo, DrainResult, Health, Policy, Handler]{
@@ -60,10 +59,6 @@ func init() {
 		SetCompanion:     (*Consumer).setCompanion,
 		NewQueueConsumer: func(queue storehook.Queue[DrainResult, Health]) *Consumer { return &Consumer{queue: queue} },
 	}
-}
-
-func (c *Client) cancelVersion(ctx context.Context, stream, key, name, version string) (bool, error) {
-	return c.Stream(stream).cancelVersion(ctx, key, name, version)
 }
 
 func (c *Consumer) setCompanion(companion storehook.Companion[Delivery], class *consumer.Class) {

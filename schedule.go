@@ -202,11 +202,12 @@ func checkSameContent(logged, given *Event) error {
 // [ErrAmbiguous], call Cancel again. If the second call returns false, query the stream to find out whether the event
 // was appended.
 func (s *Stream) Cancel(ctx context.Context, key, name string) (cancelled bool, err error) {
-	return s.cancelVersion(ctx, key, name, "")
+	return s.CancelVersion(ctx, key, name, "")
 }
 
-// cancelVersion is like Cancel, but does nothing if the event has another version. An empty version matches any.
-func (s *Stream) cancelVersion(ctx context.Context, key, name, version string) (cancelled bool, err error) {
+// CancelVersion is like [Stream.Cancel], but returns false if the event has been rescheduled since [Stream.Scheduled]
+// returned it with this version. An empty version matches any.
+func (s *Stream) CancelVersion(ctx context.Context, key, name, version string) (cancelled bool, err error) {
 	cancelled, err = s.cancelIn(ctx, s.client.store, key, name, version)
 	return cancelled, s.wrapError("cancel an event of", err)
 }

@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/internal/wording"
 	"github.com/rheo-go/rheo/jobs"
 )
@@ -160,7 +159,7 @@ func (v *view) runCancel(ctx context.Context, id scheduledID, t ticket, version 
 	if err := v.tickets.redeem(ctx, t); err != nil {
 		return err
 	}
-	isCancelled, err := rheohook.Funcs.CancelVersion(v.client, ctx, id.stream, id.key, id.name, version)
+	isCancelled, err := v.client.Stream(id.stream).CancelVersion(ctx, id.key, id.name, version)
 	v.reads.forget()
 	if isCancelled || errors.Is(err, rheo.ErrAmbiguous) {
 		v.options.Logger.LogAttrs(ctx, slog.LevelInfo, auditMessage, slog.String("user", v.User), slog.String("action", cancel),

@@ -41,8 +41,6 @@ type Funcs[Client, Store, Group, GroupInfo, Delivery, PendingEvent, DeadLetter, 
 	EndKeyThrottle func(g *Group, ctx context.Context, key string) (wasThrottled bool, err error)
 	// RaiseAttempts sets the MaxAttempts of the group that info describes, on behalf of a job's policy.
 	RaiseAttempts func(g *Group, ctx context.Context, info *GroupInfo, limit int) error
-	// CancelVersion is like rheo.Stream.Cancel, but does nothing unless the scheduled event still has this version.
-	CancelVersion func(c *Client, ctx context.Context, stream, key, name, version string) (bool, error)
 
 	// SimulateProcess makes a client behave as if it were in a separate process. Only tests use it.
 	SimulateProcess func(c *Client)

@@ -98,7 +98,7 @@ func (a *app) newCancelCommand() *cobra.Command {
 
 func (a *app) cancelEvent(ctx context.Context, stream *rheo.Stream, key, name, version string) error {
 	delayed := findJobsByEventID(ctx, stream, []string{name}, jobs.Queued)
-	cancelled, err := cancelVersion(ctx, stream, key, name, version)
+	cancelled, err := stream.CancelVersion(ctx, key, name, version)
 	if err == nil && !cancelled && key == "" && version == "" {
 		key, err = a.findKey(ctx, stream, name)
 		if key != "" {
@@ -131,22 +131,6 @@ func (a *app) cancelEvent(ctx context.Context, stream *rheo.Stream, key, name, v
 	}
 	return withAdvice(fmt.Errorf("no event %s is scheduled in stream %s; it may have been %s", what, stream.Name(), fate),
 		"To see what is scheduled:\n  %s", a.formatCommand("scheduled", quoteWord(stream.Name())))
-}
-
-// cancelVersion is like [rheo.Stream.Cancel], but first checks the event's version, unless version is empty.
-func cancelVersion(ctx context.Context, stream *rheo.Stream, key, name, version string) (cancelled bool, err error) {
-	if version == "" {
-		return stream.Cancel(ctx, key, name)
-	}
-	for e, err := range stream.Scheduled(ctx, rheo.Filter{Keys: []string{key}}) {
-		if err != nil {
-			return false, err
-		}
-		if e.Name == name && e.Version == version {
-			return stream.Cancel(ctx, key, name)
-		}
-	}
-	return false, nil
 }
 
 // findCancelledJob returns the ID of the job that was cancelled along with its scheduled event, or "". before has the
