@@ -88,27 +88,29 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	}
 	hasJobs := slices.Contains(v.Progress.findStream(id.Stream).jobGroups(), id.Group)
 	var eventIDs []string
-	needsSequence := endsNow && filter.Since.After(now) // no time can serve as the command's end
+	hasUnreached := false
+	hasFuture := endsNow && filter.Since.After(now)
 	page.IsMore, err = v.visitReplayed(ctx, g, filter, func(e *rheo.Event) {
 		isReached := e.Partition < len(g.Partitions) && e.Sequence <= findLastReached(&g.Partitions[e.Partition])
 		isInTime := !endsNow || e.Timestamp.Before(now)
-		needsSequence = needsSequence || isReached != isInTime
 		if !isReached {
+			hasUnreached = hasUnreached || isInTime
 			return
 		}
+		hasFuture = hasFuture || !isInTime
 		page.Count++
 		if hasJobs {
 			eventIDs = append(eventIDs, e.ID)
 		}
 	})
 	ended := fixed
-	if endsNow && !needsSequence {
+	if endsNow && !hasFuture {
 		ended.Before = now.UTC().Format(time.RFC3339Nano)
 	}
 	if err == nil && hasJobs {
 		page.Skipped = v.describeSkippedJobs(ctx, id, &ended, eventIDs, page.IsMore)
 	}
-	page.Command = v.replayCommand(g, &ended, needsSequence && !isEndless)
+	page.Command = v.replayCommand(g, &ended, hasFuture || hasUnreached && !isEndless)
 	if page.Command == "" {
 		page.Notes = append(page.Notes, "No command selects exactly these events, because the group has yet to reach other matches, "+
 			"or because some have a time in the future. To get one, set an earlier end.")

@@ -230,6 +230,8 @@ func TestReplayOfJobs(t *testing.T) {
 		s.get(replay+"&key=customer-3").shows(http.StatusOK, "Replay 1 event").hides("will not run")
 		startSite(q.T, q.client, dashboard.Options{}).get(replay+"&type=export").
 			shows(http.StatusOK, "rheo jobs retry exports --group workers --status succeeded --status cancelled --type export")
+		q.insert(newExport("acme", export{Customer: 4}), 0) // which the group hasn't reached
+		startSite(q.T, q.client, dashboard.Options{}).get(replay+"&type=export").shows(http.StatusOK, "--status cancelled --type export --before ")
 		page := s.get(replay).shows(http.StatusOK, "Replay 3 events", "will not run 2 finished jobs")
 		s.confirm(page.follow("Run the finished jobs again…").shows(http.StatusOK, "Retry 2 jobs?")).shows(http.StatusOK, "2 jobs were queued")
 		q.expectStatus(jobs.Queued, cancelled, succeeded)
