@@ -300,10 +300,8 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if err != nil {
 		return err
 	}
-	if err := g.adoptRaisedAttempts(ctx, &stream, &c); err != nil {
-		return err
-	}
-	c.MaxAttempts = g.keepRaisedAttempts(ctx, &stream, c.MaxAttempts)
+	chosenAttempts := c.MaxAttempts
+	c.MaxAttempts = g.keepRaisedAttempts(ctx, &stream, chosenAttempts)
 	after, err := g.stream.resolveIn(ctx, &stream, start)
 	if err != nil {
 		return err
@@ -332,6 +330,10 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	logUnset(ctx, g.newLogger(), listUnset(result.After, c))
 	if c.StrictOrder && !result.After.StrictOrder && c.Revision == 0 { // with a revision, logIgnored warns instead
 		g.newLogger().WarnContext(ctx, "the store has not kept StrictOrder, so Reject still makes dead letters; upgrade the store")
+	}
+	isApplied := c.Revision == 0 || c.Revision > result.Before.Revision
+	if err == nil && isApplied {
+		err = g.adoptRaisedAttempts(ctx, &stream, chosenAttempts)
 	}
 	// Follow the changes even if err is set, because a retried call would no longer see them.
 	orderingErr := g.followOrderingChange(ctx, result)

@@ -56,22 +56,14 @@ func (g *Group) setRaisedAttempts(ctx context.Context, info *GroupInfo, limit in
 	return g.wrapError("raise the attempts of", err)
 }
 
-// adoptRaisedAttempts gives all types the limit that a policy has raised the group to, if wanted sets that very limit. It comes
-// before the group's change, because a retry of an interrupted call would find its Revision used up.
-func (g *Group) adoptRaisedAttempts(ctx context.Context, stream *StreamInfo, wanted *GroupConfig) error {
+// adoptRaisedAttempts gives all types the limit that a policy has raised the group to, if that is the one that was chosen.
+func (g *Group) adoptRaisedAttempts(ctx context.Context, stream *StreamInfo, chosen int) error {
 	i := slices.IndexFunc(stream.JobTables, func(table JobTable) bool {
 		record := jobtable.Queue(table)
-		return record.Group == g.name && !record.IsRaising() && record.HasRaised(wanted.MaxAttempts)
+		return record.Group == g.name && !record.IsRaising() && record.HasRaised(chosen)
 	})
 	pool := g.stream.client.store.findJobPool()
 	if i < 0 || pool == nil {
-		return nil
-	}
-	info, err := g.readInfo(store.AllowPending(ctx))
-	if err != nil && !errors.Is(err, ErrNotFound) {
-		return err
-	}
-	if wanted.Revision != 0 && wanted.Revision <= info.Config.Revision { // the store will ignore it
 		return nil
 	}
 	record := jobtable.Queue(stream.JobTables[i])
@@ -80,7 +72,7 @@ func (g *Group) adoptRaisedAttempts(ctx context.Context, stream *StreamInfo, wan
 		return err
 	}
 	g.newLogger().InfoContext(ctx, "MaxAttempts now also applies to the job types without a policy",
-		"from", stream.JobTables[i].RaisedFrom, "to", wanted.MaxAttempts)
+		"from", stream.JobTables[i].RaisedFrom, "to", chosen)
 	return nil
 }
 

@@ -101,16 +101,22 @@ func (c *companion) raiseAttempts(ctx context.Context, record jobtable.Queue, hi
 
 // readFormerAttempts is for a table from New, whose group may have been raised while its program used Open.
 func (c *companion) readFormerAttempts(ctx context.Context) error {
-	wasRaised := func(record jobtable.Queue) bool { return record.Group == c.group.Name() && record.RaisedTo != 0 }
+	wasRaised := func(record jobtable.Queue) bool {
+		return record.Name == c.table.Name && record.Group == c.group.Name() && record.RaisedTo != 0
+	}
 	if !slices.ContainsFunc(c.known.Load().Queues, wasRaised) {
 		return nil
 	}
 	infos, err := rheohook.Jobs.ReadStreams(c.stream.Client(), ctx, c.stream.Name())
-	if err != nil {
+	if err != nil || len(infos) == 0 {
 		return err
 	}
-	record, _, _ := c.findRecord(infos)
-	return c.raiseAttempts(ctx, record, 0)
+	for _, table := range infos[0].JobTables {
+		if record := jobtable.Queue(table); wasRaised(record) {
+			return c.raiseAttempts(ctx, record, 0)
+		}
+	}
+	return nil
 }
 
 // storeAttempts changes the group and the stream's record, which can't share a transaction. The record must explain the

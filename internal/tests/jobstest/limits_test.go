@@ -3,6 +3,7 @@ package jobstest_test
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -164,4 +165,25 @@ func TestQueueFromNewNoticesThatTheRaisedLimitWasChosen(t *testing.T) {
 		passTime(2 * time.Minute)
 		expect(b.t, m.awaitStatus(m.add(Import.New("", "")), jobs.Failed).Attempt, 8)
 	})
+}
+
+func TestRefusedChangeKeepsTheFormerLimit(t *testing.T) {
+	for _, stream := range []string{"mail", "mail:high"} {
+		t.Run(stream, func(t *testing.T) {
+			inFakeTime(t, func(b *testbed) {
+				b.openMailer().configure("mail", &rheo.GroupConfig{MaxAttempts: 3, MaxRetryDelay: time.Second})
+				m := b.openMailer(jobs.High)
+				m.drain(rheo.Route(jobs.Handle(m.Table, Export, succeed, rheo.Policy{MaxAttempts: 8})), nil)
+				group := m.Stream().Client().Stream(stream).Group("workers")
+				_, err := group.Stream().EnsureGroup(b.t.Context(), "workers", &rheo.GroupConfig{MaxAttempts: 8, Ordering: rheo.OrderingKey})
+				expect(b.t, errors.Is(err, rheo.ErrConflict), true)
+
+				m.Table, err = jobs.New(b.t.Context(), group, m.txs, nil)
+				must(b.t, err)
+				fail := func(context.Context, *rheo.Delivery, string) error { return errBusy }
+				m.start(m.route(fail, fail), &rheo.ConsumerOptions{IgnoreOutages: true})
+				expect(b.t, m.awaitStatus(m.add(Import.New("", "")), jobs.Failed).Attempt, 3)
+			})
+		})
+	}
 }
