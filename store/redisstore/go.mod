@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/redis/go-redis/v9 v9.22.0
-	github.com/rheo-go/rheo v0.0.0-20270109070415-09a73e4287cb
+	github.com/rheo-go/rheo v0.0.0-20270109110932-9e15cebcddab
 	go.uber.org/goleak v1.3.0
 )
 
