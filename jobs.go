@@ -69,7 +69,7 @@ func (g *Group) adoptRaisedAttempts(ctx context.Context, stream *StreamInfo, cho
 	record := jobtable.Queue(stream.JobTables[i])
 	record.RaisedFrom = 0
 	if err := pool.RecordQueue(ctx, g.stream.name, record); err != nil {
-		return err
+		return markAmbiguous(err, true) // the group has already changed
 	}
 	g.newLogger().InfoContext(ctx, "MaxAttempts now also applies to the job types without a policy",
 		"from", stream.JobTables[i].RaisedFrom, "to", chosen)

@@ -187,3 +187,28 @@ func TestRefusedChangeKeepsTheFormerLimit(t *testing.T) {
 		})
 	}
 }
+
+// cancellingStore cancels the caller's context once a group's change has succeeded.
+type cancellingStore struct {
+	*sqlitestore.Store
+	cancel context.CancelFunc
+}
+
+func (s *cancellingStore) EnsureGroup(ctx context.Context, stream, name string, config rheo.GroupConfig, after []int64) error {
+	defer s.cancel()
+	return s.Store.EnsureGroup(ctx, stream, name, config, after)
+}
+
+func TestInterruptedChoiceOfTheRaisedLimitIsAmbiguous(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		m := b.openMailer()
+		m.drain(rheo.Route(jobs.Handle(m.Table, Export, succeed, rheo.Policy{MaxAttempts: 40})), nil)
+		ctx, cancel := context.WithCancel(b.t.Context())
+		defer cancel()
+		store := &cancellingStore{Store: sqlitestore.New(b.db, &sqlitestore.Options{Logger: quiet}), cancel: cancel}
+		defer store.Close()
+		mail := rheo.New(store, &rheo.Options{Logger: quiet}).Stream("mail")
+		_, err := mail.EnsureGroup(ctx, "workers", &rheo.GroupConfig{MaxAttempts: 40, Revision: 1})
+		expect(b.t, errors.Is(err, rheo.ErrAmbiguous), true)
+	})
+}
