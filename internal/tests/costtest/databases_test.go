@@ -149,10 +149,17 @@ func runSQLTx(db *sql.DB, wrap func(*sql.Tx) rheo.Tx) func(context.Context, func
 	}
 }
 
+// startPostgres starts a server without autovacuum. While that analyzes any table, even a catalog, its snapshot keeps old
+// row versions alive, and they would count towards the cost of a call.
+func startPostgres(t *testing.T) *testservers.Cluster {
+	t.Helper()
+	return testservers.OwnPostgres(t, "autovacuum=off")
+}
+
 func openPostgres(t *testing.T, c *clock) database {
 	t.Helper()
 	ctx := t.Context()
-	server := testservers.Postgres(t)
+	server := startPostgres(t)
 	direct := server.Database(t)
 	admin, err := pgx.Connect(ctx, direct)
 	check(t, err)
@@ -197,7 +204,6 @@ func analyzePostgres(t *testing.T, admin *pgx.Conn) {
 	tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	check(t, err)
 	for _, table := range tables {
-		check(t, errorOf(admin.Exec(t.Context(), "ALTER TABLE "+table+" SET (autovacuum_enabled = off)")))
 		check(t, errorOf(admin.Exec(t.Context(), "VACUUM ANALYZE "+table)))
 	}
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -58,7 +57,7 @@ func listCrossings() [][]groupState {
 
 func checkGroupStates(t *testing.T) {
 	const rounds = 20 // of the short history, and of each measurement
-	url := testservers.Postgres(t).Database(t)
+	url := startPostgres(t).Database(t)
 	config, err := pgxpool.ParseConfig(url)
 	check(t, err)
 	config.MaxConns = 1 // so that one call flushes all counters
