@@ -126,6 +126,22 @@ func TestReplayIncludesEventsFromTheFuture(t *testing.T) {
 	})
 }
 
+func TestReplayAdvisesAnEarlierEndOnlyIfThatHelps(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		const noCommand, advice = "No command selects", "set an earlier end"
+		group := b.createBilling(2, nil, "a")
+		must(group.Stream().Append(b.Context(), rheo.Event{Timestamp: time.Now().Add(2 * time.Hour)}))
+		b.consume(group, rejectAll)
+		b.pass(time.Minute)
+
+		b.see("replay?since=1h&"+ofBilling, noCommand, advice)
+		b.see("replay?since=1h&before=1s&"+ofBilling, "rheo replay")
+		if strings.Contains(b.see("replay?since=2000-01-01T01:00:00Z&"+ofBilling, noCommand), advice) {
+			t.Error("the page advises an earlier end, although the start is in the future")
+		}
+	})
+}
+
 func TestTypedKeyLeadsToItsCurrentPause(t *testing.T) {
 	withDashboard(t, func(b *testbed) {
 		group := b.createBilling(1, nil, "a")

@@ -112,8 +112,7 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	}
 	page.Command = v.replayCommand(g, &ended, hasFuture || hasUnreached && !isEndless)
 	if page.Command == "" {
-		page.Notes = append(page.Notes, "No command selects exactly these events, because the group has yet to reach other matches, "+
-			"or because some have a time in the future. To get one, set an earlier end.")
+		page.Notes = append(page.Notes, explainMissingCommand(filter.Since.After(now)))
 	}
 	q := fixed.query(id.Stream)
 	q.Set("group", id.Group)
@@ -139,6 +138,14 @@ func (v *view) replayCommand(g *rheo.GroupInfo, fixed *search, needsEnd bool) st
 		flags = append(flags, "--where", fmt.Sprint("sequence <= ", findLastReached(&g.Partitions[0])))
 	}
 	return v.Command(replay, []string{g.Stream, g.Name}, flags...)
+}
+
+func explainMissingCommand(startsInFuture bool) string {
+	if startsInFuture {
+		return "No command selects exactly these events, because their times are in the future."
+	}
+	return "No command selects exactly these events, because the group has yet to reach other matches, " +
+		"or because some have a time in the future. To get one, set an earlier end."
 }
 
 func explainReplay(g *rheo.GroupInfo, isEndless bool) (sentences []string) {
