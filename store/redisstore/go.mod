@@ -4,7 +4,7 @@ go 1.25.0
 
 require (
 	github.com/redis/go-redis/v9 v9.22.0
-	github.com/rheo-go/rheo v0.0.0-20270109121041-376b7559141b
+	github.com/rheo-go/rheo v0.0.0-20270109153100-1deb5337a50a
 	go.uber.org/goleak v1.3.0
 )
 
