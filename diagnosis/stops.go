@@ -93,7 +93,7 @@ func (d *diagnosis) checkPriorities() {
 
 func (d *diagnosis) checkFetches() {
 	isIdle := d.g.InFlight == 0 && d.Now.Sub(d.calls.LastCall()) >= stuckAge && !d.hasProgressWithin(stuckAge)
-	hasWork := d.g.Claimable > 0 && d.work.counts[forHandler] > 0 && d.work.waited >= stuckAge && !d.mayHaveJustArrived()
+	hasWork := d.g.Claimable > 0 && d.work.counts[forHandler] > 0 && d.work.waited >= stuckAge
 	isLimited := d.waitsForRate() || len(d.selectLimits(rheo.LimitRate)) > 0 || d.isDisplaced()
 	if !d.hasConsumer() || d.isDrainStarting() || !isIdle || !hasWork || d.isUnobserved() || isLimited || d.hasFinding(NoConsumer) {
 		return
@@ -103,13 +103,6 @@ func (d *diagnosis) checkFetches() {
 		Detail: "Its consumers are running, but have no events in flight. " + d.describeWaiting(),
 		Advice: "Check their logs for store errors. If they set ConsumerOptions.Partitions, make sure that every partition has a consumer.",
 	})
-}
-
-// mayHaveJustArrived reports whether the unfinished events came after the previous sample, with timestamps that don't
-// say when. That is the case after a replay or an import.
-func (d *diagnosis) mayHaveJustArrived() bool {
-	previous := len(d.samples) - 2
-	return d.age > d.longestStay && previous >= 0 && d.samples[previous].Unfinished == 0
 }
 
 func (d *diagnosis) checkSchedule() {
