@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/internal/tests/consumertest
 go 1.25.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270109153100-1deb5337a50a
+	github.com/rheo-go/rheo v0.0.0-20270109153736-89a4651348c5
 	go.uber.org/goleak v1.3.0
 )
 

@@ -4,9 +4,9 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.24.1
-	github.com/rheo-go/rheo v0.0.0-20270109153100-1deb5337a50a
-	github.com/rheo-go/rheo/internal/tests/simulation v0.0.0-20270109153100-1deb5337a50a
-	github.com/rheo-go/rheo/rheootel v0.0.0-20270109153100-1deb5337a50a
+	github.com/rheo-go/rheo v0.0.0-20270109153736-89a4651348c5
+	github.com/rheo-go/rheo/internal/tests/simulation v0.0.0-20270109153736-89a4651348c5
+	github.com/rheo-go/rheo/rheootel v0.0.0-20270109153736-89a4651348c5
 	go.opentelemetry.io/otel/exporters/prometheus v0.68.0
 	go.opentelemetry.io/otel/sdk/metric v1.46.0
 	go.uber.org/goleak v1.3.0
