@@ -9,7 +9,6 @@ builds:
   - main: ./cmd/rheo
     goos: [linux, darwin, windows]
     goarch: [amd64, arm64]
-    # Keep env and flags the same as in .ci/cross-compile, so that the two share Go's build cache.
     env: [CGO_ENABLED=0]
     flags: [-trimpath]
     ldflags:
