@@ -263,7 +263,7 @@ func (g *Group) Name() string { return g.name }
 func (g *Group) Stream() *Stream { return g.stream }
 
 // ensureExists creates the group, or merges config into the stored configuration. It also remembers the filter for this
-// client's consumers (own_filter.go). The client's role and the start position are passed to the store in ctx.
+// client's consumers (group_filter.go). The client's role and the start position are passed to the store in ctx.
 func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	var c GroupConfig
 	if config != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Package jobs calls these functions through hooks.go. They answer its questions about many events at once, for which
+// Package jobs calls these functions through internal_hooks.go. They answer its questions about many events at once, for which
 // the public API would need several calls per event.
 
 // findJobEvents returns the event of each row that is still in the stream, by its ID. A scheduled event has the sequence

@@ -17,7 +17,7 @@ import (
 )
 
 // A trace answers "what happened to order 4711?". This file finds the matches, which are the events with that ID or
-// key. trace_links.go adds their causes and effects, and event_state.go each event's state in every group. The searches
+// key. trace_links.go adds their causes and effects, and group_state.go each event's state in every group. The searches
 // are in trace_search.go.
 
 // Trace is a tree of events, linked by cause and effect, that shows each event's state in every group.

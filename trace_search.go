@@ -210,7 +210,7 @@ func (s *Stream) lookUpIDs(ctx context.Context, info *StreamInfo, ids []string) 
 	return found, nil
 }
 
-// keptSample caches a stream's first retained copies (kept.go).
+// keptSample caches a stream's first retained copies (stream_kept_events.go).
 type keptSample struct {
 	events []Event
 	isCut  bool

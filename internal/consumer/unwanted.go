@@ -15,7 +15,7 @@ import (
 //   - The program's own filter. A program without one wants all events.
 //   - The stored filter, if an operator set it or its author is unknown.
 //
-// The fetch loop refuses an unwanted event without calling the handler, and rheo's refusal.go decides its outcome. A
+// The fetch loop refuses an unwanted event without calling the handler, and rheo's consumer_refusal.go decides its outcome. A
 // refusal says nothing about the services behind the handler, so neither the circuit breaker nor the limiter sees it.
 //
 // A store applies a new filter only to events that the group has not reached. If the stored filter excludes an unwanted

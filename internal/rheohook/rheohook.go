@@ -7,7 +7,7 @@ import (
 	"github.com/rheo-go/rheo/internal/storehook"
 )
 
-// Funcs holds the unexported functions of package rheo. Its type arguments must match those in hooks.go, or every
+// Funcs holds the unexported functions of package rheo. Its type arguments must match those in internal_hooks.go, or every
 // program and test that imports this package panics as it starts.
 var Funcs = storehook.Registered.(storehook.Funcs[
 	rheo.Client, rheo.Store, rheo.Group, rheo.GroupInfo, rheo.Delivery, rheo.PendingEvent, rheo.DeadLetter, rheo.ScheduleInfo,

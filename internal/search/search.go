@@ -10,7 +10,7 @@
 //   - ready if it can be read without further refining
 //
 // A search must return the same events as a single statement would, in the same order. The root package's
-// search_test.go checks this.
+// stream_search_test.go checks this.
 package search
 
 import (

@@ -2,7 +2,7 @@ package storehook
 
 import "context"
 
-// Package rheo sets this mark in wait_poll.go, and pgstore reads it. A store may ignore the mark, which only makes the
+// Package rheo sets this mark in group_wait_poll.go, and pgstore reads it. A store may ignore the mark, which only makes the
 // wait longer.
 
 type awaitedKey struct{}

@@ -11,7 +11,7 @@ import (
 )
 
 // A query's iterator reads one page at a time. Each request names the last event of the previous page, so the store
-// keeps no state between pages. If no index can answer the query, search.go produces the pages.
+// keeps no state between pages. If no index can answer the query, stream_search.go produces the pages.
 
 // QueryOptions controls the order and number of the events that [Stream.Query] returns. By default it returns all
 // matches, ordered by partition and sequence number.

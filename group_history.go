@@ -13,7 +13,7 @@ import (
 )
 
 // This file maintains a group's store.History, which tells a trace that an event may have been skipped or discarded,
-// and tells skipped.go when the filter had lost something.
+// and tells group_skipped.go when the filter had lost something.
 //
 // The history may list too many events but never too few, even after a crash. A seek or repair therefore records its
 // events before it acts, and a seek clears the records of reopened events only afterwards. A widened filter is recorded

@@ -79,7 +79,7 @@ func (c *Client) describeSchedules(ctx context.Context, names []string) (map[str
 }
 
 // findNextScheduled is like ScheduleInfos, but leaves Waiting zero, because counting scans all scheduled events.
-// Package diagnosis calls it through hooks.go.
+// Package diagnosis calls it through internal_hooks.go.
 func (c *Client) findNextScheduled(ctx context.Context, streams []string) (map[string]ScheduleInfo, error) {
 	streams, err := c.checkStreamNames(ctx, streams)
 	if err != nil || len(streams) == 0 || !c.store.canSchedule() {

@@ -15,7 +15,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// Rate limits, throttles and key pauses (pause.go) all come down to a time before which a key, or the whole group,
+// Rate limits, throttles and key pauses (group_pause.go) all come down to a time before which a key, or the whole group,
 // receives no events. Package internal/rates/ratestate stores that time in one record per key and one for the group,
 // and internal/consumer/limiter enforces it in each consumer.
 

@@ -13,7 +13,7 @@ import (
 )
 
 // Wait lets a request read its own write from a table that a group maintains. Each call has a waiter, and one
-// goroutine per group polls for all of its waiters (wait_poll.go). docs/design/search.md has an example.
+// goroutine per group polls for all of its waiters (group_wait_poll.go). docs/design/search.md has an example.
 
 // ErrDeadLetter is returned by [Group.Wait] when the event has become a dead letter. See [DeadLetterError] for the
 // reason.
@@ -260,7 +260,7 @@ func withoutDone(waiters []*waiter) []*waiter {
 
 func isAtSecondPoll(w *waiter) bool { return w.polls == 1 }
 
-// lacksSequences reports whether any event is known only by its ID, as after AppendTx. wait_event.go fills in the
+// lacksSequences reports whether any event is known only by its ID, as after AppendTx. group_wait_event.go fills in the
 // sequence number, and corrects it after a failover.
 func lacksSequences(w *waiter) bool {
 	return slices.ContainsFunc(w.events, func(e awaitedEvent) bool { return e.sequence == 0 })

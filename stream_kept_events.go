@@ -13,7 +13,7 @@ import (
 
 // When a trim removes an event that is pending or a dead letter in some group, the store retains a copy, called a kept
 // event. Store.Read returns these copies but Store.Query does not, so this file finds them for the calls that must not
-// miss any. trim.go removes them once no group needs them.
+// miss any. stream_trim.go removes them once no group needs them.
 
 // countKept returns the number of retained copies, if the store can count them.
 func (s *Stream) countKept(ctx context.Context) (n int64, isKnown bool, err error) {

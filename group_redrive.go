@@ -10,7 +10,7 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file sends dead letters back to their group. In an ordered group, overtaken.go decides which of them must stay.
+// This file sends dead letters back to their group. In an ordered group, group_redrive_order.go decides which of them must stay.
 
 // Redrive redelivers dead letters to the group, starting again at attempt 1, and returns the number redriven. It
 // ignores dead letters that no longer exist. You can pass any number, because it works in batches (see

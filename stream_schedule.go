@@ -14,7 +14,7 @@ import (
 )
 
 // A scheduled event, such as a reminder in three days, is stored outside the log and has no sequence number until it is
-// due. This file stores, replaces, cancels and lists such events, and schedule_due.go appends them.
+// due. This file stores, replaces, cancels and lists such events, and stream_schedule_due.go appends them.
 //
 // Scheduled events are identified by key and name rather than by ID, because the log accepts an ID only once, whereas
 // the customer "alice" may get a "reminder" again and again.

@@ -21,7 +21,7 @@ type awaitedEvent struct {
 	// verifiedError is the last handler error at this offset that we confirmed as this event's, rather than that of an
 	// event that took the offset after a failover.
 	verifiedError string
-	isCompared    bool // already checked against the group's filter; see wait_poll.go
+	isCompared    bool // already checked against the group's filter; see group_wait_poll.go
 }
 
 func (e *awaitedEvent) String() string {

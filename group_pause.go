@@ -58,7 +58,7 @@ func checkPause(reason string, until time.Time) error {
 	return checkText("reason", reason, store.MaxReasonBytes)
 }
 
-// Pausing a key takes several steps. We write the end of the pause to the key's limit record (limits.go), and then flag
+// Pausing a key takes several steps. We write the end of the pause to the key's limit record (group_limits.go), and then flag
 // the group, so that every fetch tells its consumer to check the records. The store may still be skipping the key
 // because of an earlier wait, so every call that can shorten a wait also calls openKeys.
 

@@ -15,7 +15,7 @@ import (
 )
 
 // When an event runs out of attempts or is rejected, the group counts it as finished and records it as a dead letter.
-// This file lists and discards dead letters, and redrive.go redrives them.
+// This file lists and discards dead letters, and group_redrive.go redrives them.
 
 // DeadLetter is an event that a group has given up on and moved to its dead-letter queue (DLQ). It includes the
 // event even if retention has since removed it from the stream.

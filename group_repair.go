@@ -130,7 +130,7 @@ func (g *Group) seekPosition(ctx context.Context, to Position) error {
 // seekAndNote moves the group and records the skipped events. It tolerates unreadable progress, because seeking is how
 // a damaged group is repaired.
 //
-// Traces use the records (history.go) to tell skipped events from handled ones, so they must never list too few, even
+// Traces use the records (group_history.go) to tell skipped events from handled ones, so they must never list too few, even
 // after a crash. We therefore write Skipped before the seek, and RestartedAfter, which clears records, after it.
 func (g *Group) seekAndNote(ctx context.Context, after []int64) error {
 	info, err := g.readInfo(ctx)

@@ -338,7 +338,7 @@ func (g *Group) readLimitsOf(ctx context.Context, info *GroupInfo, events []*Tra
 // keep: its progress, pending events, dead letters, filter and store.History.
 //
 // They do no I/O, so a rule that needs a new fact must have it read first. A new State needs a description, and a new
-// reason for waiting must also be added to waitObstacle in wait.go.
+// reason for waiting must also be added to waitObstacle in group_wait.go.
 
 // eventFacts is everything that a group has stored about one event.
 type eventFacts struct {

@@ -35,7 +35,7 @@ func (s *Stream) readByID(ctx context.Context, wanted []eventID) ([]Event, error
 	return s.client.store.FindIDs(ctx, s.name, byPartition)
 }
 
-// readByIDOrKept is like readByID, but searches the retained copies (kept.go) for IDs that are not in the log.
+// readByIDOrKept is like readByID, but searches the retained copies (stream_kept_events.go) for IDs that are not in the log.
 func (s *Stream) readByIDOrKept(ctx context.Context, wanted []eventID) ([]Event, error) {
 	events, err := s.readByID(ctx, wanted)
 	if err != nil {
