@@ -1,16 +1,20 @@
 package rheo
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"maps"
 	"slices"
 
+	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/match"
+	"github.com/rheo-go/rheo/internal/skipped"
 	"github.com/rheo-go/rheo/store"
 )
 
-// This file sends dead letters back to their group. In an ordered group, group_redrive_order.go decides which of them must stay.
+// This file sends dead letters back to their group. In an ordered group, an orderCheck decides which of them must stay.
 
 // Redrive redelivers dead letters to the group, starting again at attempt 1, and returns the number redriven. It
 // ignores dead letters that no longer exist. You can pass any number, because it works in batches (see
@@ -187,4 +191,230 @@ func (r *redrive) sendStep(ctx context.Context, info *GroupInfo, ranges map[int]
 	}
 	r.count, err = r.group.sendRepair(ctx, r.count, store.Redrive, ranges)
 	return err
+}
+
+// A lane is a series of events that a group handles in order: those of one key, or those of a whole partition. A dead
+// letter lets the rest of its lane continue, so a redrive may deliver it after newer events:
+//
+//	sequence   1       2          3       4         5
+//	key        a       a          a       a         b
+//	state      dead    finished   dead    waiting   finished
+//
+// Event 2 has overtaken event 1. Event 3 can be redriven, because the store then delivers it before event 4.
+//
+// A group keeps no record of the events that it has finished, so the only way to find event 2 is to read the log. An
+// orderCheck does that for all of a redrive's dead letters in one pass, which skips ahead whenever every dead letter so far
+// is known to be overtaken.
+
+// keyedEvent is what the check remembers about an event.
+type keyedEvent struct {
+	sequence int64
+	key      string
+}
+
+// orderCheck finds out which of one partition's dead letters have been overtaken.
+type orderCheck struct {
+	group     *Group
+	partition int
+	ordering  Ordering
+	info      GroupInfo // the latest reading
+	size      pageSize
+
+	scanned int64        // the pass has covered the log up to this sequence number
+	ahead   []keyedEvent // the dead letters that the pass has yet to reach
+	// watched has the latest dead letter that the pass has reached in each lane, until that letter is overtaken.
+	watched map[string]int64
+	// waiting has the later events of watched lanes that a consumer could start at any moment.
+	waiting []keyedEvent
+
+	overtakenBy map[string]int64 // for each lane, the latest event that is known to be in flight or finished
+	lastMissing int64            // the latest event that the pass has not found in the log
+}
+
+// newOrderCheck requires letters in log order.
+func newOrderCheck(g *Group, info *GroupInfo, partition int, letters []keyedEvent) *orderCheck {
+	const mostInPage = 1000
+	c := &orderCheck{
+		group: g, partition: partition, ordering: info.Config.Ordering, info: *info, size: newExactPageSize(mostInPage),
+		watched: make(map[string]int64), overtakenBy: make(map[string]int64),
+	}
+	c.ahead = slices.DeleteFunc(slices.Clone(letters), c.isUnordered)
+	return c
+}
+
+func (c *orderCheck) isUnordered(e keyedEvent) bool { return c.ordering == OrderingKey && e.key == "" }
+
+func (c *orderCheck) laneOf(e keyedEvent) string {
+	if c.ordering == OrderingPartition {
+		return ""
+	}
+	return e.key
+}
+
+func (c *orderCheck) isOvertaken(letter keyedEvent) bool {
+	return letter.sequence < c.overtakenBy[c.laneOf(letter)]
+}
+
+// isUnsure reports whether an event that has been erased or trimmed, and whose key is therefore unknown, may have
+// overtaken the dead letter.
+func (c *orderCheck) isUnsure(letter keyedEvent) bool {
+	return !c.isUnordered(letter) && letter.sequence < c.lastMissing
+}
+
+// catchUp continues the pass up to the group's cursor. Consumers move on during a long scan, so it repeats until little
+// was left to read, or until it is clear that they are as fast as the scan.
+func (c *orderCheck) catchUp(ctx context.Context) error {
+	const (
+		maxRounds = 10
+		fewEvents = 16
+	)
+	ctx = store.AllowPending(ctx)
+	for range maxRounds {
+		info, err := c.group.readInfo(ctx)
+		if err != nil {
+			return err
+		}
+		if info.ID != c.info.ID || len(info.Partitions) != len(c.info.Partitions) {
+			return errGroupReplaced
+		}
+		c.info = info
+		waiting := c.waiting
+		c.waiting = nil
+		if err := c.judgeEvents(ctx, waiting); err != nil {
+			return err
+		}
+		read, err := c.scanLog(ctx)
+		if err != nil || read <= fewEvents {
+			return err
+		}
+	}
+	return nil
+}
+
+// scanLog returns the number of events that it has read.
+func (c *orderCheck) scanLog(ctx context.Context) (read int, err error) {
+	cursor := c.info.Partitions[c.partition].Cursor()
+	filters := parseFilterChanges(&c.info)
+	for len(c.watched) > 0 || len(c.ahead) > 0 {
+		if len(c.watched) == 0 {
+			c.advanceTo(c.ahead[0].sequence)
+		}
+		for len(c.ahead) > 0 && c.ahead[0].sequence == c.scanned+1 { // a dead letter overtakes nothing
+			c.advanceTo(c.ahead[0].sequence)
+		}
+		if c.scanned >= cursor {
+			break
+		}
+		page, err := c.group.stream.client.store.Read(ctx, store.ReadRequest{
+			Stream: c.group.stream.name, Partition: c.partition, After: c.scanned, Limit: int(min(int64(c.size.count), cursor-c.scanned)),
+		})
+		if err != nil {
+			return read, err
+		}
+		c.size.adaptTo(page)
+		read += len(page)
+		page = slices.DeleteFunc(page, func(e Event) bool { return e.Sequence > cursor })
+		if len(page) == 0 {
+			c.lastMissing = cursor
+			c.advanceTo(cursor)
+		}
+		if err := c.judgeEvents(ctx, c.passPage(page, filters)); err != nil {
+			return read, err
+		}
+	}
+	return read, nil
+}
+
+// advanceTo moves the pass forward, and watches the lanes of the dead letters that it reaches.
+func (c *orderCheck) advanceTo(sequence int64) {
+	c.scanned = sequence
+	for len(c.ahead) > 0 && c.ahead[0].sequence <= sequence {
+		c.watched[c.laneOf(c.ahead[0])] = c.ahead[0].sequence
+		c.ahead = c.ahead[1:]
+	}
+}
+
+// passPage advances over a page of the log, and returns the events that may have overtaken a dead letter.
+func (c *orderCheck) passPage(page []Event, filters []skipped.Change) (later []keyedEvent) {
+	for i := range page {
+		e := keyedEvent{page[i].Sequence, page[i].Key}
+		if e.sequence > c.scanned+1 {
+			c.lastMissing = e.sequence - 1
+		}
+		c.advanceTo(e.sequence)
+		letter, isWatched := c.watched[c.laneOf(e)]
+		if isWatched && letter < e.sequence && skipped.MayBeDelivered(filters, (*match.Event)(&page[i])) {
+			later = append(later, e)
+		}
+	}
+	return later
+}
+
+// judgeEvents records which of the events, which must be in log order, are waiting and which overtake. It reads the
+// pending events before the dead letters, because a consumer can turn a pending event into a dead letter in between.
+func (c *orderCheck) judgeEvents(ctx context.Context, events []keyedEvent) error {
+	offsets := make([]offset, len(events))
+	for i, e := range events {
+		offsets[i] = offset{c.partition, e.sequence}
+	}
+	progress, err := c.group.readProgress(ctx, &c.info, offsets)
+	if err != nil {
+		return err
+	}
+	var finished []store.Range
+	for _, at := range progress.listFinished(offsets) {
+		finished = store.ExtendRanges(finished, at.sequence)
+	}
+	dead, err := c.group.findLetterKeys(ctx, c.partition, finished)
+	if err != nil {
+		return err
+	}
+	for i, e := range events {
+		pending, isPending := progress.pending[offsets[i]]
+		_, isDead := slices.BinarySearchFunc(dead, e, func(a, b keyedEvent) int { return cmp.Compare(a.sequence, b.sequence) })
+		switch {
+		case isDead:
+		case isPending && !isUnderWay(&pending):
+			c.waiting = append(c.waiting, e)
+		default:
+			c.noteOvertaking(e)
+		}
+	}
+	return nil
+}
+
+// isUnderWay also covers an event that is between two steps of [Continue], because it will not repeat the earlier steps.
+func isUnderWay(e *store.PendingEvent) bool {
+	_, progress := lease.SplitProgress(e.LastError)
+	return e.Consumer != "" || progress != ""
+}
+
+func (c *orderCheck) noteOvertaking(e keyedEvent) {
+	lane := c.laneOf(e)
+	c.overtakenBy[lane] = max(c.overtakenBy[lane], e.sequence)
+	if c.watched[lane] < e.sequence {
+		delete(c.watched, lane)
+	}
+}
+
+// findLetterKeys returns a partition's dead letters within the sorted ranges.
+func (g *Group) findLetterKeys(ctx context.Context, partition int, ranges []store.Range) ([]keyedEvent, error) {
+	if len(ranges) == 0 {
+		return nil, nil
+	}
+	first := offset{partition, max(ranges[0].From, 1)}
+	last := offset{partition, ranges[len(ranges)-1].To}
+	var letters []keyedEvent
+	for letter, err := range g.deadLettersBetween(ctx, first, last) {
+		if err != nil {
+			return nil, err
+		}
+		for ranges[0].To < letter.Sequence {
+			ranges = ranges[1:]
+		}
+		if ranges[0].From <= letter.Sequence {
+			letters = append(letters, keyedEvent{letter.Sequence, letter.Key})
+		}
+	}
+	return letters, nil
 }
