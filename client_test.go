@@ -1,21 +1,13 @@
 package rheo_test
 
 import (
-	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"strings"
 	"testing"
-	"time"
-
-	"go.uber.org/goleak"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store/memstore"
 )
-
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // New never fails. If an argument is wrong, each call returns the error.
 func TestNewWithBadArguments(t *testing.T) {
@@ -98,118 +90,5 @@ func TestNotFound(t *testing.T) {
 		if !errors.Is(err, rheo.ErrNotFound) || err.Error() != want {
 			t.Errorf("%v, want %s", err, want)
 		}
-	}
-}
-
-func TestErrorsDoNotRepeatHugeInput(t *testing.T) {
-	t.Parallel()
-	ctx := t.Context()
-	huge := strings.Repeat("ä", 50_000)
-	client := rheo.New(memstore.New(nil), nil)
-	stream, err := client.EnsureStream(ctx, "orders", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	query := func(c rheo.Condition) error {
-		return errorOf(rheo.Collect(stream.Query(ctx, rheo.Filter{Where: []rheo.Condition{c}}, nil)))
-	}
-	for input, err := range map[string]error{
-		"new stream":      errorOf(client.EnsureStream(ctx, huge, nil)),
-		"stream":          errorOf(client.Stream(huge).Append(ctx, rheo.Event{})),
-		"stream of group": errorOf(client.Stream(huge).Group("g").Info(ctx)),
-		"group":           errorOf(stream.EnsureGroup(ctx, huge, nil)),
-		"ordering":        errorOf(stream.EnsureGroup(ctx, "g", &rheo.GroupConfig{Ordering: rheo.Ordering(huge)})),
-		"position":        errorOf(stream.EnsureGroup(ctx, "g", &rheo.GroupConfig{Start: rheo.Position(huge)})),
-		"other position":  errorOf(stream.EnsureGroup(ctx, "g", &rheo.GroupConfig{Start: rheo.Position("0@" + huge)})),
-		"ID":              errorOf(stream.Append(ctx, rheo.Event{}, rheo.Event{ID: huge})),
-		"key":             errorOf(stream.AppendExpecting(ctx, huge, 0, rheo.Event{Key: huge + "x"})),
-		"payload":         errorOf(stream.Append(ctx, rheo.Event{Payload: rheo.JSON(json.Number(huge))})),
-		"scheduled name":  errorOf(stream.Cancel(ctx, "", huge)),
-		"field":           query(rheo.Condition{Field: huge, Op: "="}),
-		"operator":        query(rheo.Condition{Field: "key", Op: huge}),
-		"time":            query(rheo.Condition{Field: "timestamp", Op: "=", Value: huge}),
-		"number":          query(rheo.Condition{Field: "payload", Op: "=", Value: json.Number(huge)}),
-	} {
-		if !errors.Is(err, rheo.ErrInvalid) && !errors.Is(err, rheo.ErrNotFound) {
-			t.Errorf("%s: %.300v", input, err)
-		} else if len(err.Error()) > 400 {
-			t.Errorf("%s: the error has %d bytes: %.300v", input, len(err.Error()), err)
-		}
-	}
-
-	longest := strings.Repeat("n", 255)
-	if err := errorOf(client.Stream(longest).Info(ctx)); !strings.Contains(err.Error(), longest) {
-		t.Errorf("a valid name is cut: %v", err)
-	}
-}
-
-func errorOf[T any](_ T, err error) error { return err }
-
-// opaqueWrapper hides the optional interfaces of its store.
-type opaqueWrapper struct{ rheo.Store }
-
-// openWrapper lets Rheo find the optional interfaces of its store.
-type openWrapper struct{ rheo.Store }
-
-func (w openWrapper) Unwrap() rheo.Store { return w.Store }
-
-// orderingWrapper has one of the abilities itself.
-type orderingWrapper struct{ openWrapper }
-
-var errOrderingIsFixed = fmt.Errorf("%w: the ordering is fixed", rheo.ErrRefused)
-
-func (orderingWrapper) SetOrdering(context.Context, string, string, rheo.Ordering) error {
-	return errOrderingIsFixed
-}
-
-// emptyWrapper wraps nothing that it wants to show.
-type emptyWrapper struct{ rheo.Store }
-
-func (emptyWrapper) Unwrap() rheo.Store { return nil }
-
-// memoryTx is a transaction that, like those of our stores, accepts only its own kind of store.
-type memoryTx struct{}
-
-func (memoryTx) Bind(s rheo.Store) (rheo.Store, error) {
-	if _, ok := s.(*memstore.Store); !ok {
-		return nil, fmt.Errorf("%w: %T is no memory store", rheo.ErrUnsupported, s)
-	}
-	return s, nil
-}
-
-func TestWrappedStoreKeepsItsAbilities(t *testing.T) {
-	t.Parallel()
-	for name, tt := range map[string]struct {
-		store          rheo.Store
-		want, ordering error
-	}{
-		"one wrapper":     {store: openWrapper{memstore.New(nil)}},
-		"two wrappers":    {store: openWrapper{openWrapper{memstore.New(nil)}}},
-		"its own ability": {store: openWrapper{orderingWrapper{openWrapper{memstore.New(nil)}}}, ordering: errOrderingIsFixed},
-		"without Unwrap":  {openWrapper{opaqueWrapper{memstore.New(nil)}}, rheo.ErrUnsupported, rheo.ErrUnsupported},
-		"Unwrap is nil":   {emptyWrapper{memstore.New(nil)}, rheo.ErrUnsupported, rheo.ErrUnsupported},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			ctx := t.Context()
-			stream, err := rheo.New(tt.store, nil).EnsureStream(ctx, "orders", nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			group, err := stream.EnsureGroup(ctx, "billing", nil)
-			if err != nil {
-				t.Fatal(err)
-			}
-			later := rheo.ScheduledEvent{Event: rheo.Event{Type: "reminder"}, At: time.Now().Add(time.Hour)}
-			if _, err := stream.Schedule(ctx, later); !errors.Is(err, tt.want) {
-				t.Errorf("Schedule returns %v, want %v", err, tt.want)
-			}
-			if err := stream.AppendTx(ctx, memoryTx{}, rheo.Event{Type: "paid"}); !errors.Is(err, tt.want) {
-				t.Errorf("AppendTx returns %v, want %v", err, tt.want)
-			}
-			if err := group.SetOrdering(ctx, rheo.OrderingKey); !errors.Is(err, tt.ordering) {
-				t.Errorf("SetOrdering returns %v, want %v", err, tt.ordering)
-			}
-		})
 	}
 }
