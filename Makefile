@@ -65,7 +65,7 @@ vuln: ## look for known vulnerabilities in the dependencies and in your Go versi
 
 .PHONY: imports
 imports: ## check the import direction, the dependency budget, the modules' files and the docs
-	@GOWORK=$$(bash .ci/workspace) go test -count=1 ./internal/tests/archtest
+	@go test -count=1 ./internal/tests/archtest
 
 .PHONY: bench
 bench: ## run every module's benchmarks; BENCH=regexp, BENCHTIME=1s
@@ -144,7 +144,7 @@ demo: ## take the tour on real events
 
 .PHONY: api
 api: ## check the last release's examples, documented commands and migrations against the working tree
-	@GOWORK=$$(bash .ci/workspace) go test -vet=off -count=1 -run '^Test(LastRelease|ReleasedMigrations)$$' ./cmd/rheo/internal/cli ./internal/tests/archtest
+	@go test -vet=off -count=1 -run '^Test(LastRelease|ReleasedMigrations)$$' ./cmd/rheo/internal/cli ./internal/tests/archtest
 
 .PHONY: pins
 pins: ## let the modules require each other at HEAD, so that main installs from git; adds a commit

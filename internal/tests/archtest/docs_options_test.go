@@ -27,7 +27,7 @@ import (
 
 const (
 	optionsPage    = "docs/options.md"
-	optionsCommand = "GOWORK=$(bash .ci/workspace) go test ./internal/tests/archtest -run TestDocs/options -update-options"
+	optionsCommand = "go test ./internal/tests/archtest -run TestDocs/options -update-options"
 )
 
 var updateOptions = flag.Bool("update-options", false, "regenerate the tables in "+optionsPage)

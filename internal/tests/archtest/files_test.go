@@ -4,7 +4,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"os/exec"
 	"path"
 	"slices"
 	"strings"
@@ -88,20 +87,4 @@ func TestFileRules(t *testing.T) {
 	if got, want := sleepers(t, sources), []string{"none/none_test.go"}; !slices.Equal(got, want) {
 		t.Errorf("sleepers: %v, want %v", got, want)
 	}
-}
-
-// listCommitted returns the files that are committed or about to be, which are those that git doesn't ignore.
-func listCommitted(t *testing.T, root string) []string {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
-	cmd.Dir = root
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("git ls-files: %v", err)
-	}
-	files := strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00")
-	if len(files) < 2 {
-		t.Fatalf("git knows only %q", files)
-	}
-	return files
 }

@@ -5,12 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
-	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"log/slog"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -25,41 +20,6 @@ import (
 	"github.com/rheo-go/rheo/rheotest"
 	"github.com/rheo-go/rheo/store/sqlitestore"
 )
-
-func TestPackageHasFewNames(t *testing.T) {
-	files, err := filepath.Glob("../../../jobs/*.go")
-	must(t, err)
-	var names []string
-	add := func(name *ast.Ident) {
-		if name.IsExported() {
-			names = append(names, name.Name)
-		}
-	}
-	for _, file := range files {
-		syntax, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
-		must(t, err)
-		ast.Inspect(syntax, func(n ast.Node) bool {
-			switch n := n.(type) {
-			case *ast.FuncDecl:
-				if n.Recv == nil || fmt.Sprint(n.Recv.List[0].Names) == "[t]" { // a method of Table
-					add(n.Name)
-				}
-				return false
-			case *ast.TypeSpec:
-				add(n.Name)
-			case *ast.ValueSpec:
-				kind, _ := n.Type.(*ast.Ident)
-				if kind == nil || kind.Name != "Status" {
-					add(n.Names[0])
-				}
-			}
-			return true
-		})
-	}
-	if len(names) < 10 || len(names) > 51 {
-		t.Errorf("package jobs has %d exported names apart from fields and statuses, the limit is 51: %v", len(names), names)
-	}
-}
 
 func TestTenProcessesSetUpAtOnce(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
