@@ -76,6 +76,10 @@ func TestOnlyListedBreaksAreExcused(t *testing.T) {
 			t.Errorf("%s: excused is %v, want %v", text, got, want)
 		}
 	}
+	withoutBreaks := docpages.Parse("CHANGELOG.md", "# Changelog\n\n## [Unreleased]\n\n- **`rheo trace`** is new.\n")
+	if mentionsBreak("rheo trace orders", withoutBreaks.Breaks) {
+		t.Error("a changelog without breaking changes excuses one")
+	}
 }
 
 // extractLastRelease returns a directory with the release's pages and examples.

@@ -25,17 +25,26 @@ import (
 //	go test ./cmd/rheo/internal/cli -run TestReleasedData -args -record-data=NAME
 var recordData = flag.String("record-data", "", "write the data of the present code into this folder of testdata/released")
 
+// releasedProcess keeps the machine's host name out of the recorded data.
+const releasedProcess = "shop-1"
+
+// listReleases returns the releases' folders in dir, or only the one that is to be recorded.
+func listReleases(t *testing.T, dir string) []string {
+	t.Helper()
+	if *recordData != "" {
+		return []string{filepath.Join(dir, *recordData)}
+	}
+	releases := value(filepath.Glob(filepath.Join(dir, "*")))(t)
+	if len(releases) == 0 {
+		t.Fatal("there is no released data in", dir)
+	}
+	return releases
+}
+
 func TestReleasedData(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	releases, _ := filepath.Glob("testdata/released/*")
-	if *recordData != "" {
-		releases = []string{filepath.Join("testdata", "released", *recordData)}
-	}
-	if len(releases) == 0 {
-		t.Fatal("there is no released data")
-	}
-	for _, release := range releases {
+	for _, release := range listReleases(t, "testdata/released") {
 		for name, kind := range dumpedStores {
 			t.Run(filepath.Base(release)+"/"+name, func(t *testing.T) {
 				t.Parallel()
@@ -98,7 +107,7 @@ type releasedStore struct {
 
 func openReleased(t *testing.T, s rheo.Store) (releasedStore, *rheo.Client) {
 	t.Helper()
-	client := rheo.New(s, nil)
+	client := rheo.New(s, &rheo.Options{ProcessName: releasedProcess})
 	return releasedStore{t, s, client.Stream("orders"), client.Stream("visits")}, client
 }
 

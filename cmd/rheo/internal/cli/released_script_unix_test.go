@@ -20,6 +20,9 @@ import (
 // TestReleasedData migrates with EnsureSchema, as rheo migrate does. Here only the printed script touches the schema.
 func TestReleasedDataAfterThePrintedScript(t *testing.T) {
 	tier.Ordinary(t)
+	if *recordData != "" {
+		t.Skip("the new release's data is still being written")
+	}
 	t.Parallel()
 	for _, name := range []string{"postgres", "mysql", "sqlite", "mongo"} {
 		for _, dir := range value(filepath.Glob("testdata/released/*/" + name))(t) {
