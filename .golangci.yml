@@ -164,9 +164,6 @@ linters:
       - path: _test\.go$
         linters: [staticcheck]
         text: SA1019.*Handle(SQL|Pgx)Tx
-      # This is the released file that users have copied, so it must not change.
-      - path: (^|/)jobstest/copied/
-        linters: [errcheck]
       # The conformance suite is made of tests.
       - path: (^|/)storetest/
         linters: [funlen, unparam]

@@ -103,7 +103,7 @@ func (t *Table) Ensure(ctx context.Context) error {
 	}
 	if err := t.runScript(ctx, scriptFiles[t.dialect].create); err != nil {
 		return fmt.Errorf("cannot use the table %s: %w; if it is missing, create it with the SQL from jobs.Schema and grant access to it; "+
-			"if it has other columns, choose another Options.Table, and see the changelog if it comes from a copy of jobs.go", t.Name, err)
+			"if it has other columns, choose another Options.Table, and see UPGRADING.md if it comes from a copy of jobs.go", t.Name, err)
 	}
 	return nil
 }

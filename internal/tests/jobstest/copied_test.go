@@ -2,9 +2,8 @@ package jobstest_test
 
 import (
 	"context"
-	"database/sql"
-	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -12,159 +11,172 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/docpages"
-	copied "github.com/rheo-go/rheo/internal/tests/jobstest/copied"
+	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/jobs"
+	"github.com/rheo-go/rheo/store/pgstore"
+	"github.com/rheo-go/rheo/store/sqlitestore"
 )
 
-// openCopy sets up a queue as the users of the copied file did.
-func (b *testbed) openCopy(name string) (*copied.Table[*sql.Tx], *rheo.Group) {
-	b.t.Helper()
-	b.exec(copied.Schema)
-	stream, err := b.group.Stream().Client().EnsureStream(b.t.Context(), name, nil)
-	must(b.t, err)
-	group, err := stream.EnsureGroup(b.t.Context(), "workers", &rheo.GroupConfig{MinRetryDelay: time.Millisecond})
-	must(b.t, err)
-	return copied.New(b.db, group, rheo.NewTransactor(b.db, b.db.BeginTx, nil), (*sql.Tx).QueryRowContext), group
+// Some users have a table named jobs from a file jobs.go that they copied into their project, and UPGRADING.md has the SQL
+// that converts it. The files testdata/copied_*.sql are dumps of such a table and its store, as that file wrote them.
+//
+// The queue "old" has the jobs "succeeded", "failed", "retrying", "crashed", "queued", "delayed" and "cancelled", which
+// are named by their keys. It also has a queued job without a key, and "appended", which came from Append and is waiting
+// for a retry. The queue "old2" has only "appended2" and "cancelled2". The delay and the retries last an hour.
+
+// copiedJob is a row of the table jobs.
+type copiedJob struct {
+	id    string
+	runAt time.Time
 }
 
-func (b *testbed) runCopy(table *copied.Table[*sql.Tx], w work) (stop func()) {
-	ctx, cancel := context.WithCancel(b.t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- table.Run(ctx, rheo.Route(copied.Handle(table, Export, w, rheo.Policy{})), nil) }()
-	stop = sync.OnceFunc(func() {
-		cancel()
-		expect(b.t, <-ended, nil)
-	})
-	b.t.Cleanup(stop)
-	return stop
+// onCopiedTables runs a test on each dump, and passes it the rows by their keys.
+func onCopiedTables(t *testing.T, test func(b *testbed, rows map[string]copiedJob)) {
+	t.Helper()
+	tier.Ordinary(t)
+	t.Parallel()
+	for _, kind := range []string{"postgres", "sqlite"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			test(restoreCopiedTable(t, kind))
+		})
+	}
 }
 
-// convertCopy runs the changelog's statement for this database on the queue "old".
-func (b *testbed) convertCopy() {
+// shiftedClock runs at a fixed distance from the machine's clock.
+type shiftedClock struct{ by time.Duration }
+
+func (c shiftedClock) Now() time.Time { return time.Now().Add(c.by) }
+
+func restoreCopiedTable(t *testing.T, kind string) (*testbed, map[string]copiedJob) {
+	t.Helper()
+	b := &testbed{t: t, kind: kind, url: "file:" + filepath.Join(t.TempDir(), "jobs.db")}
+	if kind == "postgres" {
+		b.url = testservers.Postgres(t).Database(t)
+	}
+	b.loadDump("testdata/copied_" + kind + ".sql")
+	db, err := openDB(b.url, "")
+	must(t, err)
+	b.app = &app{db: db}
+	rows := b.readCopiedJobs()
+
+	// The store's clock starts a minute after the recording, so that nothing is due just because the dump is old.
+	clock := shiftedClock{by: time.Until(rows["queued"].runAt) + time.Minute}
+	var store sqlStore
+	if kind == "postgres" {
+		store = pgstore.NewSQL(db, &pgstore.Options{Logger: quiet, Clock: clock})
+	} else {
+		store = sqlitestore.New(db, &sqlitestore.Options{Logger: quiet, Clock: clock})
+	}
+	b.app = b.keep(startApp(t.Context(), db, store, rheo.NewTransactor(db, db.BeginTx, nil), nil, func() {}))
+	return b, rows
+}
+
+// loadDump uses a pool of its own, because a dump changes its connection's settings.
+func (b *testbed) loadDump(file string) {
 	b.t.Helper()
-	changelog, err := os.ReadFile("../../../CHANGELOG.md")
+	dump, err := os.ReadFile(file)
+	must(b.t, err)
+	db, err := openDB(b.url, "")
+	must(b.t, err)
+	defer db.Close()
+	_, err = db.ExecContext(b.t.Context(), string(dump))
+	must(b.t, err)
+}
+
+func (b *testbed) readCopiedJobs() map[string]copiedJob {
+	b.t.Helper()
+	rows, err := b.db.QueryContext(b.t.Context(), "SELECT key, id, run_at FROM jobs")
+	must(b.t, err)
+	defer rows.Close()
+	byKey := map[string]copiedJob{}
+	for rows.Next() {
+		var key string
+		var job copiedJob
+		must(b.t, rows.Scan(&key, &job.id, &job.runAt))
+		byKey[key] = job
+	}
+	must(b.t, rows.Err())
+	return byKey
+}
+
+// convertCopy runs the upgrade guide's statement for this database on a queue, and returns a testbed for that queue.
+func (b *testbed) convertCopy(stream string) *testbed {
+	b.t.Helper()
+	q := b.newQueue(stream, "workers", nil, nil, nil)
+	guide, err := os.ReadFile("../../../UPGRADING.md")
 	must(b.t, err)
 	title := map[string]string{"postgres": "-- PostgreSQL", "sqlite": "-- SQLite"}[b.kind]
-	for _, block := range docpages.Parse("CHANGELOG.md", string(changelog)).Blocks {
-		if strings.HasPrefix(block.Text, title) {
-			b.exec(strings.ReplaceAll(block.Text, "'exports", "'old"))
+	for _, block := range docpages.Parse("UPGRADING.md", string(guide)).Blocks {
+		if strings.HasPrefix(block.Text, title+"\nINSERT INTO rheo_jobs") {
+			b.exec(strings.ReplaceAll(block.Text, "'exports", "'"+stream))
 			_, err := b.admin().Migrate(b.t.Context())
 			must(b.t, err)
-			return
+			return q
 		}
 	}
-	b.t.Fatalf("the changelog has no block that starts with %s", title)
+	b.t.Fatalf("UPGRADING.md has no block that starts with %s and fills rheo_jobs", title)
+	return nil
 }
 
-func TestCopyKeepsWorkingAndCanBeConverted(t *testing.T) {
-	onDatabases(t, []string{"postgres", "sqlite"}, func(b *testbed) {
+func TestCopiedTableCanBeConverted(t *testing.T) {
+	onCopiedTables(t, func(b *testbed, rows map[string]copiedJob) {
 		t := b.t
 		ctx := t.Context()
-		old, group := b.openCopy("old")
-		otherQueue, _ := b.openCopy("old2")
-		ids := map[string]string{}
-		insert := func(key string, delay time.Duration) (isNew bool) {
-			id, isNew, err := old.Insert(ctx, Export.New(key, key), delay)
-			must(t, err)
-			ids[key] = id
-			return isNew
-		}
-		awaitCopied := func(key, status string) {
-			waitFor(t, status, func() string {
-				job, _ := old.Get(ctx, ids[key]) // an appended event has no row at first
-				return string(job.Status)
-			})
-		}
-
-		// The copy works as it always has.
-		stop := b.runCopy(old, func(ctx context.Context, d *rheo.Delivery, _ string) error {
-			switch d.Key {
-			case "failed":
-				return rheo.Reject(errBusy)
-			case "retrying", "appended", "crashed":
-				return rheo.RetryAfter(time.Hour, errBusy)
-			}
-			copied.SetResult(ctx, "old result")
-			return nil
-		})
-		for key, status := range map[string]string{"succeeded": "succeeded", "failed": "failed", "retrying": "retrying", "crashed": "retrying"} {
-			insert(key, 0)
-			awaitCopied(key, status)
-		}
-		appended, err := group.Stream().Append(ctx, Export.New("appended", ""))
-		must(t, err)
-		ids["appended"] = "old/" + appended[0].ID
-		awaitCopied("appended", "retrying")
-		stop()
-		b.exec("UPDATE jobs SET status = 'running' WHERE key = 'crashed'")
-		for _, key := range []string{"queued", "", "cancelled"} {
-			insert(key, 0)
-		}
-		insert("delayed", time.Hour)
-		expect(t, insert("queued", 0), false)
-		_, err = old.CancelKey(ctx, "cancelled")
-		must(t, err)
-		_, _, err = otherQueue.Insert(ctx, Export.New("other", ""), 0)
-		must(t, err)
-		delayed, err := old.Get(ctx, ids["delayed"])
-		must(t, err)
-
-		_, err = b.openQueue(ctx, group, &jobs.Options{Table: "jobs"})
+		_, err := b.openQueue(ctx, b.group, &jobs.Options{Table: "jobs"})
 		expectError(t, err, rheo.ErrRefused, "copy of jobs.go")
-		q := b.newQueue("old", "workers", nil, nil, nil)
-		b.convertCopy()
-		expect(t, b.count("rheo_jobs"), len(ids))
+
+		q := b.convertCopy("old")
+		converted := map[string]string{
+			"succeeded": "succeeded/1", "failed": "failed/1", "retrying": "retrying/1", "appended": "retrying/1", "crashed": "running/1",
+			"queued": "queued/0", "": "queued/0", "delayed": "queued/0", "cancelled": "cancelled/0",
+		}
+		expect(t, b.count("rheo_jobs"), len(converted))
+		for key, want := range converted {
+			expect(t, q.describe(rows[key].id), want)
+		}
 		staysUnique := b.kind == "postgres" // SQLite cannot compute the column unique_key
 		if staysUnique {
 			for _, key := range []string{"queued", "delayed", "retrying", "appended", "crashed"} {
-				q.expectKeyTaken(key, ids[key])
+				q.expectKeyTaken(key, rows[key].id)
 			}
 		}
-		expect(t, q.get(ids["succeeded"]).Result, "old result")
-		expect(t, q.get(ids["retrying"]).Error, errBusy.Error())
-		expect(t, q.get(ids["delayed"]).RunAt.Unix(), delayed.RunAt.Unix())
+		expect(t, q.get(rows["succeeded"].id).Result, "old result")
+		expect(t, q.get(rows["retrying"].id).Error, "the server is busy")
+		expect(t, q.get(rows["delayed"].id).RunAt.Unix(), rows["delayed"].runAt.Unix())
 
+		// Insert counts a delay from the machine's clock, which may be behind the store's.
+		twinDelay := max(time.Until(rows["delayed"].runAt), 0) + time.Hour
 		var ran sync.Map
 		q.runWork(func(_ context.Context, d *rheo.Delivery, _ string) error {
 			_, isRepeated := ran.LoadOrStore(d.Key, true)
 			expect(t, isRepeated, false)
-			_, isNew, err := q.Insert(ctx, unique(d.Key), time.Hour)
+			_, isNew, err := q.Insert(ctx, unique(d.Key), twinDelay)
 			expect(t, isNew, d.Key == "" || !staysUnique) // the job without a key wasn't unique
 			return err
 		}, nil)
 		q.redrive()
-		_, err = group.RetryNow(ctx)
+		_, err = q.group.RetryNow(ctx)
 		must(t, err)
 		q.awaitGroup("0 unfinished, 0 dead")
-		for key, id := range ids {
+		for key := range converted {
 			want := map[string]jobs.Status{"cancelled": jobs.Cancelled, "delayed": jobs.Queued}[key]
 			if want == "" {
 				want = jobs.Succeeded
 			}
-			expect(t, q.get(id).Status, want)
+			expect(t, q.get(rows[key].id).Status, want)
 		}
 	})
 }
 
 // A converted row doesn't know where its event is in the log.
 func TestConvertedJobsWaitForTheirEvents(t *testing.T) {
-	onDatabases(t, []string{"postgres", "sqlite"}, func(b *testbed) {
-		t := b.t
-		old, group := b.openCopy("old")
-		appended, err := group.Stream().Append(t.Context(), Export.New("appended", ""))
-		must(t, err)
-		stop := b.runCopy(old, retryLater)
-		waitFor(t, "1", func() string { return fmt.Sprint(b.count("jobs WHERE status = 'retrying'")) })
-		stop()
-		_, _, err = old.Insert(t.Context(), Export.New("cancelled", ""), 0)
-		must(t, err)
-		_, err = old.CancelKey(t.Context(), "cancelled")
-		must(t, err)
-		q := b.newQueue("old", "workers", nil, nil, nil)
-		b.convertCopy()
-
-		expect(t, q.removeOld(0), 0) // without its row, the cancelled job would run
+	onCopiedTables(t, func(b *testbed, rows map[string]copiedJob) {
+		q := b.convertCopy("old2")
+		expect(b.t, b.count("rheo_jobs"), 2)
+		expect(b.t, q.removeOld(0), 0) // without its row, the cancelled job would run
 		q.drain(q.mustNotRun)
-		expect(t, q.describe("old/"+appended[0].ID), "retrying/1")
+		expect(b.t, q.describe(rows["appended2"].id), "retrying/1")
 	})
 }

@@ -129,13 +129,14 @@ func TestCancellationArrivesWithinASecond(t *testing.T) {
 	})
 }
 
-func TestJobCostsNoMoreStatementsThanWithTheCopy(t *testing.T) {
+// The limits are what a plain job table needs: a statement to add the row, and three for each attempt, which read the row
+// and record the attempt's start and end.
+func TestJobCostsFewStatements(t *testing.T) {
 	onTracedPostgres(t, func(b *testbed, log *statementLog) {
 		const count = 10
-		old, oldGroup := b.openCopy("old")
 		// Leave out the polls and sweeps, which don't depend on the number of jobs.
 		countTableStatements := func() int {
-			return log.count(`\bjobs\b|rheo_jobs|SAVEPOINT`) - log.count(`SELECT cancel_requested|ORDER BY run_at, id|`+pollForCancel)
+			return log.count(`rheo_jobs|SAVEPOINT`) - log.count(`ORDER BY run_at, id|`+pollForCancel)
 		}
 		retryOnce := func(_ context.Context, d *rheo.Delivery, args string) error {
 			if args == "retried" && d.Attempt == 1 {
@@ -144,31 +145,24 @@ func TestJobCostsNoMoreStatementsThanWithTheCopy(t *testing.T) {
 			return nil
 		}
 		b.runWork(retryOnce, nil)
-		b.runCopy(old, retryOnce)
-		for _, kind := range []string{"inserted", "unique", "retried", "appended", "appended unique"} {
-			measure := func(group *rheo.Group, insert func(context.Context, rheo.Event, time.Duration) (string, bool, error)) int {
-				log.reset()
-				for i := range count {
-					event := Export.New("", kind)
-					if strings.Contains(kind, "unique") {
-						event = jobs.Unique(Export.New(fmt.Sprint(i), kind))
-					}
-					var err error
-					if strings.Contains(kind, "appended") {
-						_, err = group.Stream().Append(b.t.Context(), event)
-					} else {
-						_, _, err = insert(b.t.Context(), event, 0)
-					}
-					must(b.t, err)
+		for kind, perJob := range map[string]int{"inserted": 4, "unique": 4, "retried": 7, "appended": 4, "appended unique": 4} {
+			log.reset()
+			for i := range count {
+				event := Export.New("", kind)
+				if strings.Contains(kind, "unique") {
+					event = jobs.Unique(Export.New(fmt.Sprint(i), kind))
 				}
-				must(b.t, group.WaitFor(b.t.Context(), rheo.End))
-				return countTableStatements()
+				if strings.Contains(kind, "appended") {
+					b.append(event)
+				} else {
+					b.insert(event, 0)
+				}
 			}
-			got := measure(b.group, b.Insert)
-			limit := measure(oldGroup, old.Insert)
-			b.t.Logf("%d %s jobs: %d statements, and %d with the copy", count, kind, got, limit)
-			if got < count || got > limit {
-				b.t.Errorf("%d %s jobs cost %d statements, and %d with the copy", count, kind, got, limit)
+			must(b.t, b.group.WaitFor(b.t.Context(), rheo.End))
+			got := countTableStatements()
+			b.t.Logf("%d %s jobs: %d statements", count, kind, got)
+			if got < count || got > count*perJob {
+				b.t.Errorf("%d %s jobs cost %d statements, want at most %d", count, kind, got, count*perJob)
 			}
 		}
 	})
