@@ -1,13 +1,17 @@
 package mysqlstore_test
 
 import (
+	"context"
 	"database/sql"
+	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/mysqlstore"
+	"github.com/rheo-go/rheo/store/storetest"
 )
 
 // These tests cover the migration 0012_one_layout. Before it, a group could keep its leases only in its ledgers, which
@@ -106,14 +110,61 @@ func TestMigrationAfterASwitchBack(t *testing.T) {
 	}
 }
 
-// A process that outlives the migration can create a group with positive versions. It must learn of the lease rows as
-// soon as the group has any.
-func TestWriteMakesAVersionNegative(t *testing.T) {
-	p := newProcess(t, newDatabase(t), nil)
-	execSQL(t, p.db, "UPDATE rheo_ledgers SET version = ABS(version)")
-	p.appendTo(0, 1)
-	p.fetchLeases(2)
-	checkEqual(t, "positive versions", queryValue[int](t, p.db, "SELECT COUNT(*) FROM rheo_ledgers WHERE version > 0"), 0)
+// The two dumps have the rows that release 4bdfb174 wrote in the ledger layout. In both, the groups "billing" and "late"
+// were partway through 40 orders of 8 customers, and recorded their work in the table effects. Each group has events in
+// flight and one that is waiting for a retry, "billing" has a dead letter, and the last 8 orders are still in the outbox.
+// In switched_back, "billing" began in the row layout and was switched while it had leases.
+func TestMigrationOfReleasedLedgers(t *testing.T) {
+	for _, dump := range []string{"switched_back", "never_switched"} {
+		t.Run(dump, func(t *testing.T) {
+			db := openPool(t, newDatabase(t)+"?multiStatements=true")
+			for name, script := range mysqlstore.Migrations(nil) {
+				if name < "0012" {
+					execSQL(t, db, script)
+				}
+			}
+			rows, err := os.ReadFile("testdata/4bdfb174_" + dump + ".sql")
+			noError(t, err)
+			execSQL(t, db, string(rows))
+			checkEqual(t, "ledgers to convert", queryValue[int](t, db, "SELECT COUNT(*) FROM rheo_ledgers WHERE version > 0"), 4)
+
+			// Whatever today's date, the leases have expired and the retries are due two hours after the recording.
+			recorded := time.UnixMicro(queryValue[int64](t, db, "SELECT MAX(created_at) FROM rheo_groups"))
+			clock := storetest.NewClock()
+			clock.Advance(recorded.Sub(clock.Now()) + 2*time.Hour)
+			s := mysqlstore.New(db, &mysqlstore.Options{Clock: clock})
+			defer func() { noError(t, s.Close()) }()
+			noError(t, s.EnsureSchema(t.Context()))
+			finishOrders(t, db, rheo.New(s, nil).Stream("orders"))
+		})
+	}
+}
+
+// finishOrders checks that each order has its effect once per group and in its customer's order, unless it is the dead
+// letter.
+func finishOrders(t *testing.T, db *sql.DB, orders *rheo.Stream) {
+	t.Helper()
+	bill := func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, n int) error {
+		_, err := tx.ExecContext(ctx, "INSERT INTO effects (of_group, of_key, n, attempt) VALUES (?, ?, ?, ?)", d.Group, d.Key, n, d.Attempt)
+		return err
+	}
+	handler := rheo.HandleJSON(rheo.InTx(rheo.NewTransactor(db, db.BeginTx, nil), bill))
+	for _, group := range []string{"billing", "late"} {
+		_, err := rheo.NewConsumer(orders.Group(group), handler, nil).Drain(t.Context())
+		noError(t, err)
+	}
+	letters, err := rheo.Collect(orders.Group("billing").DeadLetters(t.Context(), rheo.Filter{}))
+	noError(t, err)
+	if len(letters) != 1 || letters[0].Reason != "no stock" {
+		t.Errorf("the dead letters are %+v", letters)
+	}
+	checkEqual(t, "unfinished events", queryValue[int](t, db, "SELECT SUM(unfinished) FROM rheo_lag"), 0)
+	checkEqual(t, "effects", queryValue[int](t, db, "SELECT COUNT(*) FROM effects"), 79)
+	checkEqual(t, "different effects", queryValue[int](t, db, "SELECT COUNT(DISTINCT of_group, n) FROM effects"), 79)
+	checkEqual(t, "second attempts", queryValue[int](t, db, "SELECT COUNT(*) FROM effects WHERE attempt = 2"), 2)
+	const overtaken = "SELECT COUNT(*) FROM (SELECT n, LAG(n) OVER (PARTITION BY of_group, of_key ORDER BY id) AS previous FROM effects) e " +
+		"WHERE previous > n"
+	checkEqual(t, "effects out of order", queryValue[int](t, db, overtaken), 0)
 }
 
 func TestMigrationNeedsNoSchemaPrivileges(t *testing.T) {
