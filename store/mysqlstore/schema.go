@@ -3,7 +3,6 @@ package mysqlstore
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"iter"
@@ -197,19 +196,19 @@ func (m *mysqlStore) findMissingMigrations(ctx context.Context) ([]string, error
 	for _, migration := range Migrations(&m.options) {
 		all = append(all, migration)
 	}
-	version, err := queryRows(ctx, m.pool, scanVersion, "schema-version")
+	version := 0
+	found, err := queryRows(ctx, m.pool, scanNumber, "schema-version")
 	switch {
-	case errorCode(err) == codeNoTable:
-		version = []storeparts.SchemaVersion{{}}
-	case err != nil:
+	case err == nil:
+		version = int(found[0])
+	case errorCode(err) != codeNoTable:
 		return nil, err
 	}
-	if err := m.checkTables(ctx, version[0].Latest); err != nil {
+	if err := storeparts.CheckSchemaVersion(version, len(all)); err != nil {
 		return nil, err
 	}
-	return all[min(version[0].Latest, len(all)):], version[0].Check(len(all))
-}
-
-func scanVersion(rows *sql.Rows, v *storeparts.SchemaVersion) error {
-	return rows.Scan(&v.Latest, &v.Required)
+	if err := m.checkTables(ctx, version); err != nil {
+		return nil, err
+	}
+	return all[version:], nil
 }

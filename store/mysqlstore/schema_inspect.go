@@ -47,7 +47,7 @@ func describeBadView(view string) store.Defect {
 	return store.Defect{
 		Severity: store.SeverityWarning,
 		Text:     "The view " + view + " is missing, or reads the tables of another store.",
-		Remedy:   "The repair needs a user that may create views, and EnsureSchema or rheo migrate from the newest Rheo that uses them.",
+		Remedy:   "The repair needs a user that may create views, and EnsureSchema or rheo migrate.",
 	}
 }
 
@@ -116,11 +116,10 @@ func (m *mysqlStore) repairViews(ctx context.Context) error {
 	return nil
 }
 
-// planViewRepairs is a [schemaPlan]. It leaves a schema with newer migrations alone, because it would restore outdated
-// view definitions.
+// planViewRepairs is a [schemaPlan]. It checks the version again, because it would restore outdated view definitions if
+// a newer program has migrated in the meantime.
 func (m *mysqlStore) planViewRepairs(ctx context.Context) (scripts []string, err error) {
-	version, err := queryRows(ctx, m.pool, scanVersion, "schema-version")
-	if err != nil || version[0].Latest > len(maps.Collect(Migrations(&m.options))) {
+	if _, err := m.findMissingMigrations(ctx); err != nil {
 		return nil, err
 	}
 	bad, err := m.findBadViews(ctx)

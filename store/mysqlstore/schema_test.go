@@ -44,10 +44,18 @@ func TestSchemaVersions(t *testing.T) {
 	checkError(t, err, rheo.ErrRefused, "call EnsureSchema")
 	noError(t, p.store.EnsureSchema(t.Context()))
 	checkEqual(t, "events", len(p.readLog()), 1)
-	execSQL(t, p.db, "INSERT INTO rheo_migrations VALUES (98), (-98)") // it only adds
+
+	latest := queryValue[int](t, p.db, "SELECT MAX(version) FROM rheo_migrations")
+	execSQL(t, p.db, "INSERT INTO rheo_migrations VALUES (?)", -(latest + 1))
 	noError(t, errors.Join(p.store.EnsureSchema(t.Context()), p.store.Ping(t.Context())))
-	execSQL(t, p.db, "INSERT INTO rheo_migrations VALUES (99), (100), (-100)")
+	execSQL(t, p.db, "INSERT INTO rheo_migrations VALUES (?)", latest+1)
 	checkError(t, p.store.EnsureSchema(t.Context()), rheo.ErrRefused, "a newer version wrote this")
+	checkError(t, p.store.Ping(t.Context()), rheo.ErrRefused, "a newer version wrote this")
+
+	execSQL(t, p.db, "DELETE FROM rheo_migrations WHERE version > 0") // leaves the negative rows
+	checkError(t, p.store.Ping(t.Context()), rheo.ErrRefused, "call EnsureSchema")
+	noError(t, p.store.EnsureSchema(t.Context()))
+	checkEqual(t, "the version", queryValue[int](t, p.db, "SELECT MAX(version) FROM rheo_migrations"), latest)
 }
 
 func TestUnusableDatabases(t *testing.T) {

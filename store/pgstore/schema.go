@@ -241,7 +241,6 @@ type queryRower interface {
 type schemaState struct {
 	missing []migration
 	isEmpty bool // no migration has been applied
-	isNewer bool // the database has migrations that this program does not know
 }
 
 func (p *pgStore) readSchemaState(ctx context.Context) (state schemaState, err error) {
@@ -253,7 +252,7 @@ func (p *pgStore) readSchemaState(ctx context.Context) (state schemaState, err e
 }
 
 func (p *pgStore) querySchemaState(ctx context.Context, q queryRower) (state schemaState, err error) {
-	var current storeparts.SchemaVersion
+	var current int
 	// Reading a table that doesn't exist would abort the transaction.
 	hasVersions, err := p.relationExists(ctx, q, "migrations")
 	if err != nil {
@@ -261,7 +260,7 @@ func (p *pgStore) querySchemaState(ctx context.Context, q queryRower) (state sch
 	}
 	var isHidden bool
 	if hasVersions {
-		err := q.QueryRow(ctx, p.sql("schema_version"), p.names.quoteName("migrations")).Scan(&current.Latest, &current.Required, &isHidden)
+		err := q.QueryRow(ctx, p.sql("schema_version"), p.names.quoteName("migrations")).Scan(&current, &isHidden)
 		if err != nil {
 			return state, err
 		}
@@ -269,26 +268,25 @@ func (p *pgStore) querySchemaState(ctx context.Context, q queryRower) (state sch
 	// Look for the tables after reading the version, so that a concurrent migration can only add tables.
 	var tables []string
 	streams := p.names.prefix + "streams"
-	err = q.QueryRow(ctx, p.sql("schema_tables"), p.names.addPrefix(tableNames()), p.names.schema, current.Latest > 0, streams).Scan(&tables)
+	err = q.QueryRow(ctx, p.sql("schema_tables"), p.names.addPrefix(tableNames()), p.names.schema, current > 0, streams).Scan(&tables)
 	if err != nil {
 		return state, err
 	}
-	lost := parsedSchema().FindMissing(p.names.prefix, current.Latest, tables)
+	lost := parsedSchema().FindMissing(p.names.prefix, current, tables)
 	all := allMigrations()
 	latest := all[len(all)-1].version
 	switch {
-	case isHidden && current.Latest == 0:
+	case isHidden && current == 0:
 		return state, fmt.Errorf("%w: row-level security hides the rows of %s from this role; turn it off for Rheo's tables, "+
 			"or add a policy that allows all rows", rheo.ErrRefused, p.names.quoteName("migrations"))
 	case len(lost) > 0:
 		return state, sqlschema.RefuseMissing(lost)
-	case hasVersions && current.Latest == 0 && slices.Contains(tables, streams):
+	case hasVersions && current == 0 && slices.Contains(tables, streams):
 		return state, storeparts.LostVersionsError(p.names.quoteName("migrations"), latest)
 	}
-	state.isEmpty = current.Latest == 0
-	state.isNewer = current.Latest > latest
-	state.missing = slices.DeleteFunc(slices.Clone(all), func(m migration) bool { return m.version <= current.Latest })
-	return state, current.Check(latest)
+	state.isEmpty = current == 0
+	state.missing = slices.DeleteFunc(slices.Clone(all), func(m migration) bool { return m.version <= current })
+	return state, storeparts.CheckSchemaVersion(current, latest)
 }
 
 func (p *pgStore) logger() *slog.Logger { return cmp.Or(p.options.Logger, slog.Default()) }

@@ -147,13 +147,12 @@ func (p *pgStore) repairSchema(ctx context.Context) error {
 	return nil
 }
 
-// repairDefect repairs a defect if it still exists. It leaves a schema with newer migrations alone, because the repair
-// would restore outdated definitions.
+// repairDefect repairs a defect if it still exists. It checks the version again under the lock, because the repair
+// would restore outdated definitions if a newer program has migrated in the meantime.
 func (p *pgStore) repairDefect(ctx context.Context, d defect) (isRepaired bool, err error) {
 	isSame := func(other defect) bool { return other.Text == d.Text }
 	err = p.changeSchema(ctx, func(ctx context.Context, tx pgx.Tx) ([]string, error) {
-		state, err := p.querySchemaState(ctx, tx)
-		if err != nil || state.isNewer {
+		if _, err := p.querySchemaState(ctx, tx); err != nil {
 			return nil, err
 		}
 		present, err := p.queryDefects(ctx, tx)
@@ -170,7 +169,7 @@ func (p *pgStore) repairDefect(ctx context.Context, d defect) (isRepaired bool, 
 }
 
 func repairable(severity store.Severity, text string, repair ...string) defect {
-	const remedy = "The repair needs the role that owns the tables, and EnsureSchema or rheo migrate from the newest Rheo that uses them."
+	const remedy = "The repair needs the role that owns the tables, and EnsureSchema or rheo migrate."
 	return defect{Defect: store.Defect{Severity: severity, Text: text, Remedy: remedy}, repair: repair}
 }
 

@@ -197,9 +197,9 @@ func TestRenamedSchema(t *testing.T) {
 			roleURL, _ = open(roleURL, "copy")
 			_, err := startProgram(t, roleURL, prefix)
 			checkError(t, "a role that owns nothing", err, rheo.ErrRefused, "rename", "owns the tables")
-			runSQL(t, url, "INSERT INTO copy.rheo_migrations VALUES (999), (-999)")
-			checkError(t, "an older program", s.EnsureSchema(t.Context()), rheo.ErrRefused, "newest Rheo")
-			runSQL(t, url, "DELETE FROM copy.rheo_migrations WHERE abs(version) = 999")
+			runSQL(t, url, "INSERT INTO copy.rheo_migrations VALUES (999)")
+			checkError(t, "an older program", s.EnsureSchema(t.Context()), rheo.ErrRefused, "a newer version wrote this")
+			runSQL(t, url, "DELETE FROM copy.rheo_migrations WHERE version = 999")
 
 			d := openDatabase(t, copyURL, pgstore.Options{Prefix: prefix, Logger: slog.New(slog.DiscardHandler)}, nil)
 			const namesOldSchema = `SELECT coalesce(string_agg(proname, ' '), '') FROM pg_proc

@@ -169,15 +169,15 @@ func TestSchemaOfANewerProgram(t *testing.T) {
 		}
 		return d.store.EnsureSchema(t.Context())
 	}
-	if err := migrate("ALTER TABLE rheo_events ADD later text; INSERT INTO rheo_migrations (version) VALUES (999), (-999)"); err != nil {
-		t.Fatalf("after a migration that only adds: %v", err)
+	if err := migrate("INSERT INTO rheo_migrations (version) VALUES (-999)"); err != nil {
+		t.Fatalf("with a negative row for an unknown version: %v", err)
 	}
-	if _, err := d.createStream(t, "orders", 1, "billing").Append(t.Context(), rheo.Event{}); err != nil {
-		t.Fatal(err)
-	}
-	d.mustFetch(t, "orders", "billing", 1)
-	err := migrate("INSERT INTO rheo_migrations (version) VALUES (1000), (1001), (-1001)")
-	checkError(t, "after a migration that does more", err, rheo.ErrRefused, "a newer version wrote this", "1001")
+	const insertNext = "INSERT INTO rheo_migrations (version) SELECT max(version) + 1 FROM rheo_migrations"
+	checkError(t, "with the next version", migrate(insertNext), rheo.ErrRefused, "a newer version wrote this")
+	err := migrate("INSERT INTO rheo_migrations (version) SELECT -max(version) FROM rheo_migrations")
+	checkError(t, "with its negative row", err, rheo.ErrRefused, "a newer version wrote this")
+	checkError(t, "Ping", d.store.Ping(t.Context()), rheo.ErrRefused, "a newer version wrote this")
+	checkError(t, "Inspect", errorOf(d.store.Inspect(t.Context())), rheo.ErrRefused, "a newer version wrote this")
 }
 
 func TestUnusableDatabases(t *testing.T) {

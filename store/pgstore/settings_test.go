@@ -144,10 +144,15 @@ func TestDumpWithoutData(t *testing.T) {
 	t.Parallel()
 	url := testservers.Postgres(t).Database(t)
 	d := openDatabase(t, url, pgstore.Options{}, nil)
-	runSQL(t, url, "TRUNCATE rheo_migrations")
-	err := d.store.EnsureSchema(t.Context())
-	checkError(t, "without versions", err, rheo.ErrRefused, "dump")
-	_, remedy, _ := strings.Cut(fmt.Sprint(err), "run: ")
-	runSQL(t, url, remedy)
+	for _, loss := range []string{"DELETE FROM rheo_migrations WHERE version > 0", "TRUNCATE rheo_migrations"} {
+		runSQL(t, url, loss)
+		err := d.store.EnsureSchema(t.Context())
+		checkError(t, loss, err, rheo.ErrRefused, "dump")
+		for _, script := range pgstore.Baseline(nil) {
+			checkContains(t, "the baseline's error", fmt.Sprint(errorOf(d.pool.Exec(t.Context(), script))), "no record of their version")
+		}
+		_, remedy, _ := strings.Cut(fmt.Sprint(err), "run: ")
+		runSQL(t, url, remedy)
+	}
 	openDatabase(t, url, pgstore.Options{}, nil).createStream(t, "orders", 1)
 }

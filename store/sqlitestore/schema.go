@@ -92,7 +92,7 @@ func (s *sqliteStore) ensureSchema(ctx context.Context) error {
 		return err
 	}
 	s.files.remember(path)
-	if version.Latest >= len(migrations) {
+	if version >= len(migrations) {
 		return s.checkVersion(version)
 	}
 	return s.write(ctx, s.applyMigrations)
@@ -104,11 +104,11 @@ func (s *sqliteStore) applyMigrations(ctx context.Context, tx *transaction) erro
 	if err != nil {
 		return err
 	}
-	if version.Latest > len(migrations) {
+	if version > len(migrations) {
 		return s.checkVersion(version)
 	}
-	missing := migrations[version.Latest:]
-	if version.Latest == 0 {
+	missing := migrations[version:]
+	if version == 0 {
 		missing = []migration{planInstallation()}
 	}
 	for _, m := range missing {
@@ -126,12 +126,12 @@ func (s *sqliteStore) applyMigrations(ctx context.Context, tx *transaction) erro
 	return nil
 }
 
-// readVersion returns the zero version if the schema isn't installed, and an error if only a part of it is.
-func (s *sqliteStore) readVersion(ctx context.Context, from *session) (version storeparts.SchemaVersion, err error) {
+// readVersion returns 0 if the schema isn't installed, and an error if only a part of it is.
+func (s *sqliteStore) readVersion(ctx context.Context, from *session) (version int, err error) {
 	var tables int
 	_, err = from.queryRow(ctx, "count-tables", []any{&tables}, s.options.Prefix+"schema")
 	if err == nil && tables > 0 {
-		_, err = from.queryRow(ctx, "schema-version", []any{&version.Latest, &version.Required})
+		_, err = from.queryRow(ctx, "schema-version", []any{&version})
 	}
 	if err != nil {
 		return version, err
@@ -141,11 +141,11 @@ func (s *sqliteStore) readVersion(ctx context.Context, from *session) (version s
 	if err != nil {
 		return version, err
 	}
-	if err := sqlschema.RefuseMissing(parsedSchema().FindMissing(s.options.Prefix, version.Latest, present)); err != nil {
+	if err := sqlschema.RefuseMissing(parsedSchema().FindMissing(s.options.Prefix, version, present)); err != nil {
 		return version, err
 	}
-	// The tables are created together with a version row, so an empty table means that the rows were deleted.
-	if tables > 0 && version.Latest == 0 && slices.Contains(present, s.options.Prefix+"streams") {
+	// The tables are created together with a version row, so a missing version means that the rows were deleted.
+	if tables > 0 && version == 0 && slices.Contains(present, s.options.Prefix+"streams") {
 		return version, storeparts.LostVersionsError(addPrefix(s.options.Prefix, "{schema}"), len(migrations))
 	}
 	return version, nil
@@ -168,14 +168,14 @@ func (s *sqliteStore) checkSchema(ctx context.Context) error {
 	return s.checkVersion(version)
 }
 
-func (s *sqliteStore) checkVersion(version storeparts.SchemaVersion) error {
+func (s *sqliteStore) checkVersion(version int) error {
 	switch {
-	case version.Latest == 0:
+	case version == 0:
 		return fmt.Errorf("%w: the database has no tables with the prefix %q; call EnsureSchema or run rheo migrate",
 			rheo.ErrRefused, s.options.Prefix)
-	case version.Latest < len(migrations):
+	case version < len(migrations):
 		return fmt.Errorf("%w: the schema of the database has version %d, and this version of Rheo needs %d; call EnsureSchema or run rheo migrate",
-			rheo.ErrRefused, version.Latest, len(migrations))
+			rheo.ErrRefused, version, len(migrations))
 	}
-	return version.Check(len(migrations))
+	return storeparts.CheckSchemaVersion(version, len(migrations))
 }

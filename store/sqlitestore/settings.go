@@ -61,7 +61,7 @@ func (s *sqliteStore) findBadSettings(ctx context.Context) (found []storeparts.B
 
 func (s *sqliteStore) hasStreams(ctx context.Context) (bool, error) {
 	version, err := s.readVersion(ctx, s.session)
-	if err != nil || version.Latest == 0 {
+	if err != nil || version == 0 {
 		return false, err
 	}
 	return s.session.queryRow(ctx, "any-stream", []any{new(int64)})

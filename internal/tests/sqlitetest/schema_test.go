@@ -41,18 +41,21 @@ func TestFutureSchema(t *testing.T) {
 	for _, s := range settings() {
 		db := s.open(t, newPath(t))
 		newClient(t, db)
-		if _, err := db.ExecContext(t.Context(), "INSERT INTO rheo_schema (version) VALUES (98), (-98)"); err != nil { // it only adds
+		if _, err := db.ExecContext(t.Context(), "INSERT INTO rheo_schema (version) VALUES (-98)"); err != nil {
 			t.Fatal(err)
 		}
 		client, _ := newClient(t, db)
 		if _, err := client.EnsureStream(t.Context(), "s", nil); err != nil {
-			t.Errorf("%s: after a migration that only adds: %v", s.name, err)
+			t.Errorf("%s: with a negative row for an unknown version: %v", s.name, err)
 		}
-		if _, err := db.ExecContext(t.Context(), "INSERT INTO rheo_schema (version) VALUES (99), (100), (-100)"); err != nil {
+		const insertNext = "INSERT INTO rheo_schema (version) SELECT max(version) + 1 FROM rheo_schema " +
+			"UNION SELECT -max(version) - 1 FROM rheo_schema"
+		if _, err := db.ExecContext(t.Context(), insertNext); err != nil {
 			t.Fatal(err)
 		}
 		store := newStore(t, db, nil)
 		expectError(t, s.name, store.EnsureSchema(t.Context()), rheo.ErrRefused, "a newer version wrote this")
+		expectError(t, s.name, store.Ping(t.Context()), rheo.ErrRefused, "a newer version wrote this")
 		_, err := rheo.New(store, nil).Streams(t.Context())
 		expectError(t, s.name, err, rheo.ErrRefused, "a newer version wrote this")
 	}

@@ -150,8 +150,16 @@ func TestDumpWithoutData(t *testing.T) {
 	t.Parallel()
 	path := newPath(t)
 	newClient(t, openWith(t, path, "PRAGMA journal_mode = WAL"))
-	err := newStore(t, openWith(t, path, "DELETE FROM rheo_schema"), nil).EnsureSchema(t.Context())
-	expectError(t, "without versions", err, rheo.ErrRefused, "dump")
-	_, remedy, _ := strings.Cut(fmt.Sprint(err), "run: ")
-	newClient(t, openWith(t, path, remedy))
+	for _, loss := range []string{"DELETE FROM rheo_schema WHERE version > 0", "DELETE FROM rheo_schema"} {
+		db := openWith(t, path, loss)
+		err := newStore(t, db, nil).EnsureSchema(t.Context())
+		expectError(t, loss, err, rheo.ErrRefused, "dump")
+		for _, script := range sqlitestore.Baseline(nil) {
+			if _, err := db.ExecContext(t.Context(), script); !strings.Contains(fmt.Sprint(err), "their version is unknown") {
+				t.Errorf("%s: the baseline returns %v", loss, err)
+			}
+		}
+		_, remedy, _ := strings.Cut(fmt.Sprint(err), "run: ")
+		newClient(t, openWith(t, path, remedy))
+	}
 }

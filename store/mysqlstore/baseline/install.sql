@@ -12,7 +12,7 @@ SET @rheo_tables = (
     @TABLE_NAMES));
 SET SESSION sql_mode = IF(@rheo_tables = '-' OR FIND_IN_SET('migrations', @rheo_tables), @@sql_mode, @rheo_refusal);
 
--- The migrations that have been applied. A row with version -N says that older programs can ignore migration N.
+-- The migrations that have been applied. Rheo ignores the rows with a negative version.
 @COPY TABLE migrations
 
 -- The second check looks for the tables of each applied migration.

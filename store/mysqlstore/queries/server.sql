@@ -22,9 +22,7 @@ SELECT @@SESSION.autocommit LIMIT 1;
 SELECT id FROM {streams} LIMIT 1;
 
 -- name: schema-version
--- A row with version -N marks migration N as purely additive, and thus safe for older programs.
-SELECT COALESCE(MAX(version), 0), COALESCE(MAX(CASE WHEN -version NOT IN (SELECT version FROM {migrations}) THEN version END), 0)
-FROM {migrations};
+SELECT COALESCE(MAX(version), 0) FROM {migrations} WHERE version > 0;
 
 -- name: create-schema-lease
 CREATE TABLE IF NOT EXISTS {schema_lease} (id INT NOT NULL PRIMARY KEY, holder BIGINT NOT NULL, expires_at BIGINT NOT NULL) ENGINE = InnoDB;

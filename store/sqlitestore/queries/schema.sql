@@ -11,9 +11,7 @@ SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name = ?;
 SELECT name FROM sqlite_master WHERE type = 'table';
 
 -- name: schema-version
--- A row with version -N marks migration N as purely additive, and thus safe for older programs.
-SELECT coalesce(max(version), 0), coalesce(max(CASE WHEN -version NOT IN (SELECT version FROM {schema}) THEN version END), 0)
-FROM {schema};
+SELECT coalesce(max(version), 0) FROM {schema} WHERE version > 0;
 
 -- name: settings
 SELECT coalesce(d.file, ''), j.journal_mode, e.encoding FROM pragma_database_list d, pragma_journal_mode j, pragma_encoding e WHERE d.name = 'main';

@@ -19,7 +19,7 @@ BEGIN
 IF to_regclass($n${migrations}$n$) IS NULL THEN
     missing_tables := array_append(missing_tables, $n${migrations}$n$);
 ELSE
-    installed_version := (SELECT max(version) FROM {migrations});
+    installed_version := (SELECT max(version) FROM {migrations} WHERE version > 0);
 END IF;
 IF installed_version < @LATEST THEN
     RAISE 'the database has an older version of Rheo''s schema; use rheo migrate --print --after %', installed_version;

@@ -5,7 +5,7 @@
 -- Times in bigint columns are microseconds since 1970. Several indexes have a condition that is always true, which
 -- stops the planner from choosing them for other statements when a table's statistics are stale.
 
--- The migrations that have been applied. A row with version -N says that older programs can ignore migration N.
+-- The migrations that have been applied. Rheo ignores the rows with a negative version.
 CREATE TABLE IF NOT EXISTS {migrations} (
     version    integer PRIMARY KEY,
     applied_at timestamptz NOT NULL DEFAULT now()
