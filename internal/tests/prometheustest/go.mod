@@ -5,7 +5,6 @@ go 1.26.0
 require (
 	github.com/prometheus/client_golang v1.24.1
 	github.com/rheo-go/rheo v0.0.0-20270109153736-89a4651348c5
-	github.com/rheo-go/rheo/internal/tests/simulation v0.0.0-20270109153736-89a4651348c5
 	github.com/rheo-go/rheo/rheootel v0.0.0-20270109153736-89a4651348c5
 	go.opentelemetry.io/otel/exporters/prometheus v0.68.0
 	go.opentelemetry.io/otel/sdk/metric v1.46.0
@@ -36,5 +35,3 @@ require (
 replace github.com/rheo-go/rheo => ../../..
 
 replace github.com/rheo-go/rheo/rheootel => ../../../rheootel
-
-replace github.com/rheo-go/rheo/internal/tests/simulation => ../simulation
