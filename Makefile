@@ -40,7 +40,7 @@ test: servers $(if $(filter quick,$(TIER)),,browser) ## test the core, the CLI, 
 	@bash .ci/test $(TIER) $(TESTFLAGS)
 
 .PHONY: test-all
-test-all: servers browser ## run every test at full size, then the libraries with the race detector; PARTS='redis chaos', RESUME=1
+test-all: servers browser ## run every test at full size, race the libraries, and cross-compile; PARTS='redis chaos', RESUME=1
 	@bash .ci/test-all $(PARTS)
 
 .PHONY: test-newest
