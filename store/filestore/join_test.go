@@ -45,6 +45,7 @@ func TestConformanceThroughSocket(t *testing.T) {
 		Timeout:          10 * time.Minute, // with the race detector, encoding large events takes half a minute of CPU
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
+			tier.SampleLedgerCases(t, "socket")
 			return open(t, makeShortDir(t), clock)
 		},
 		Reopen: func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store {

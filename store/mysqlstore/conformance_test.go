@@ -67,10 +67,11 @@ func newSuite(wrapsTx bool, pools ...*sql.DB) storetest.Config {
 	}
 	return storetest.Config{
 		UnlimitedWaiting: !testing.Short(),
-		Groups:           tier.Topics(),
+		Groups:           tier.ServerTopics(),
 		Scale:            tier.Pick(0.1, 0.3, 1),
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
+			tier.SampleLedgerCases(t, "mysql")
 			return open(db, schemas.borrow(t), clock)
 		},
 		Reopen: func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store {

@@ -134,6 +134,7 @@ func testConformance(
 		Groups:           groups,
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
+			tier.SampleCrowdedCases(t, "postgres")
 			return open(schemas.borrow(t), clock)
 		},
 		Reopen: func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store {
@@ -184,7 +185,7 @@ func testConformance(
 }
 
 func TestConformance(t *testing.T) {
-	testConformance(t, newPool(t, testservers.Postgres(t).Database(t), nil), pgstore.Options{}, beginPgxTx, tier.Topics()...)
+	testConformance(t, newPool(t, testservers.Postgres(t).Database(t), nil), pgstore.Options{}, beginPgxTx, tier.ServerTopics()...)
 }
 
 // With the simple protocol, pgx writes the arguments into the statement. This changes nothing in how Rheo works, so the test runs the cases
@@ -200,5 +201,9 @@ func TestConformanceSimpleProtocol(t *testing.T) {
 func TestConformanceThroughPooler(t *testing.T) {
 	pool := newPool(t, testservers.PgBouncer(t, testservers.Postgres(t).Database(t)), useNoPreparedStatements)
 	options := pgstore.Options{WithoutNotify: true, PayloadIndex: true}
-	testConformance(t, pool, options, beginPgxTx, "append", "query", "paging", "context", "notify", "durability", "sharing", "transactions")
+	groups := []string{"query", "context", "notify", "sharing"}
+	if tier.IsLong() {
+		groups = append(groups, "append", "paging", "durability", "transactions")
+	}
+	testConformance(t, pool, options, beginPgxTx, groups...)
 }

@@ -25,7 +25,7 @@ func TestConformance(t *testing.T) {
 				tier.NoRace(t)
 				config.Scale = tier.Size(0.1, 1)
 				config.UnlimitedWaiting = tier.IsLong()
-				// These depend on the driver or the journal mode. The CLI's TestProveOnDisk runs all topics with this driver.
+				// These depend on the driver or the journal mode.
 				config.Groups = tier.Size([]string{"log", "json", "restore", "missing", "context", "notify", "durability", "sharing", "transactions"}, nil)
 			}
 			storetest.Run(t, config)
@@ -59,6 +59,7 @@ func conformance(s setting) storetest.Config {
 		Scale:            tier.Pick(0.1, 1, 1),
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
+			tier.SampleLedgerCases(t, "sqlite")
 			path := newPath(t)
 			return open(t, database{path, s.open(t, path)}, clock)
 		},

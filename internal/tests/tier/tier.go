@@ -58,14 +58,11 @@ func NoRace(tb testing.TB) {
 	}
 }
 
-// Topics returns the value for storetest.Config.Groups: nil for all groups or, under the race detector, only those that
-// make concurrent calls.
-func Topics() []string {
-	if !Race {
-		return nil
-	}
-	return []string{
-		"append", "settings", "heartbeats", "fencing", "fairness", "held", "limits", "wait", "drain", "trace", "give-up", "progress",
-		"deletion", "schedule", "context", "notify", "due", "sharing", "transactions",
+// SlowWithRace skips the test in the quick tier under the race detector, which is how CI uses the detector. Call it in a
+// test that takes seconds there, if faster tests run the same goroutines.
+func SlowWithRace(tb testing.TB) {
+	tb.Helper()
+	if Race {
+		Ordinary(tb)
 	}
 }
