@@ -57,7 +57,7 @@ func TestCallsRecoverFromFaults(t *testing.T) {
 	t.Parallel()
 	p := newProcess(t, mongostore.Options{})
 	cutoff.RunFaults(t, cutoff.FaultConfig{
-		Faults:   []cutoff.Fault{cutoff.RequestLost, cutoff.ReplyLost, cutoff.Killed},
+		Faults:   []cutoff.Fault{cutoff.ReplyLost, cutoff.RequestLost, cutoff.Killed},
 		Recovers: true,
 		Open: func(t *testing.T, cutter *cutoff.Cutter, clock *cutoff.Clock) rheo.Store {
 			t.Helper()

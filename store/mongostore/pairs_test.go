@@ -18,7 +18,7 @@ import (
 func TestPairs(t *testing.T) {
 	t.Parallel()
 	cutter := new(cutoff.Cutter)
-	config := cutoff.PairConfig{Stopper: cutter, Clock: new(cutoff.Clock)}
+	config := cutoff.PairConfig{Stopper: cutter, Clock: new(cutoff.Clock), HasManyStops: true}
 	o := mongostore.Options{Prefix: newPrefix(), Clock: config.Clock}
 	open := func(database *mongo.Database) cutoff.Peer {
 		s := mongostore.New(database, &o)

@@ -62,5 +62,6 @@ func runPairs(t *testing.T, hasLeaseRows bool) {
 		err := watcher.QueryRowContext(ctx, "SHOW ENGINE INNODB STATUS").Scan(&engine, &name, &status)
 		return strings.Contains(status, "TRX HAS BEEN WAITING"), err
 	}
+	config.HasManyStops = true
 	cutoff.RunPairs(t, config)
 }

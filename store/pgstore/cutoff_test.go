@@ -38,7 +38,7 @@ func TestErrorsTellTheTruth(t *testing.T) {
 	t.Parallel()
 	url := newDatabase(t, pgstore.Options{}).url
 	cutoff.RunFaults(t, cutoff.FaultConfig{
-		Faults: []cutoff.Fault{cutoff.DownAtRequest, cutoff.DownBeforeReply},
+		Faults: []cutoff.Fault{cutoff.DownBeforeReply, cutoff.DownAtRequest},
 		Open: func(t *testing.T, cutter *cutoff.Cutter, clock *cutoff.Clock) rheo.Store {
 			t.Helper()
 			return openDatabase(t, url, pgstore.Options{Clock: clock, WithoutNotify: true}, func(c *pgxpool.Config) {

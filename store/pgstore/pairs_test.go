@@ -43,6 +43,7 @@ func TestPairsAtLocks(t *testing.T) {
 	defer conn.Release()
 	failOn(t, errorOf(conn.Exec(t.Context(), addStops)))
 	config.Stopper = lockStopper{d, conn}
+	config.HasManyStops = true
 	cutoff.RunPairs(t, config)
 }
 

@@ -16,6 +16,9 @@ type call struct {
 	name        string
 	beginsEmpty bool // the stream doesn't exist before the call
 	isLarge     bool // see Config.WithLargeCalls
+	// isComposed marks a call that package rheo or rheocopy composes of others in this list, in the same way on every
+	// store. A store on a server runs it only in the long tier.
+	isComposed bool
 	// hasFewWaiting makes the setup cheaper by leaving out most of its waiting events.
 	hasFewWaiting bool
 	// changesSettings makes the other process consume events before it reads the group's state, because that read would
@@ -46,9 +49,9 @@ var calls = []call{
 	{name: "change a group", changesSettings: true, run: changeGroup},
 	{name: "set the ordering", changesSettings: true, run: setOrdering},
 	{name: "pause", run: pause},
-	{name: "resume", prepare: pauseAndThrottle, run: resume},
-	{name: "pause a key", run: pauseKey},
-	{name: "resume a key", prepare: pausePerson, run: resumeKey},
+	{name: "resume", isComposed: true, prepare: pauseAndThrottle, run: resume},
+	{name: "pause a key", isComposed: true, run: pauseKey},
+	{name: "resume a key", isComposed: true, prepare: pausePerson, run: resumeKey},
 	{name: "append", run: appendToBoth, compete: appendBeside},
 	{name: "settle", prepare: leaseEverything, run: settleHeld},
 	{name: "seek", run: seek},
@@ -57,7 +60,7 @@ var calls = []call{
 	{name: "discard", run: repair(store.Discard)},
 	{name: "retry now", run: repair(store.RetryNow)},
 	{name: "give up", run: repair(store.GiveUp)},
-	{name: "give up in flight", run: giveUpHeld, describe: describeHeld},
+	{name: "give up in flight", isComposed: true, run: giveUpHeld, describe: describeHeld},
 	{name: "schedule", prepare: scheduleSome, run: scheduleMore},
 	{name: "cancel", prepare: scheduleSome, run: cancelOne},
 	{name: "append due events", prepare: scheduleSome, run: appendDue, compete: cancelLater},
@@ -65,8 +68,8 @@ var calls = []call{
 	{name: "erase", prepare: spreadPerson, run: erase, compete: rejectPerson},
 	{name: "delete a group", prepare: pausePerson, run: deleteGroup},
 	{name: "delete a stream", prepare: addAllRecords, run: deleteStream},
-	{name: "copy", beginsEmpty: true, isLong: true, runsAlone: true, prepare: fillSource, run: copySource},
-	{name: "import", prepare: exportSource, run: importSource, checkCut: checkStandIns},
+	{name: "copy", isComposed: true, beginsEmpty: true, isLong: true, runsAlone: true, prepare: fillSource, run: copySource},
+	{name: "import", isComposed: true, prepare: exportSource, run: importSource, checkCut: checkStandIns},
 
 	{name: "trim many", isLarge: true, prepare: finishMany, run: trim},
 	{name: "erase many", isLarge: true, prepare: appendMany, run: erase},

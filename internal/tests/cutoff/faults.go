@@ -16,7 +16,9 @@ import (
 // FaultConfig describes a store on a server.
 type FaultConfig struct {
 	// Open returns a new instance on the shared database, which must connect through the cutter's Dial.
-	Open   func(t *testing.T, cutter *Cutter, clock *Clock) rheo.Store
+	Open func(t *testing.T, cutter *Cutter, clock *Clock) rheo.Store
+	// Faults lists the ways in which the network fails. Put the one that is hardest to survive first: outside the long
+	// tier, the others strike only a call's first command.
 	Faults []Fault
 	// Recovers requires the calls on events to survive a brief fault, with the same result as an undisturbed call.
 	// Administrative calls are then not tested.
@@ -46,9 +48,10 @@ func RunFaults(t *testing.T, faults FaultConfig) {
 				s.must(c.run(t.Context(), s, s.caller))
 				undisturbed = append(s.describe(), s.results...)
 			}
-			for _, fault := range faults.Faults {
+			for i, fault := range faults.Faults {
+				strikesOnce := i > 0 && !tier.IsLong()
 				for command := 1; !t.Failed(); command += Stride(command) {
-					if !newSetup(t, config, c).tryFault(fault, command, undisturbed) {
+					if !newSetup(t, config, c).tryFault(fault, command, undisturbed) || strikesOnce {
 						break
 					}
 				}

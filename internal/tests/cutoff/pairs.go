@@ -36,6 +36,8 @@ type PairConfig struct {
 	First, Second Peer
 	// IsBlocked reports whether Second is waiting for a lock. It is required if First can hold a lock at a stop.
 	IsBlocked func(ctx context.Context) (bool, error)
+	// HasManyStops is for a store whose calls have dozens of stops. Outside the long tier, only every third one is tried.
+	HasManyStops bool
 }
 
 // Peer is one process's access to the store. Only Store is required.
@@ -90,10 +92,14 @@ func RunPairs(t *testing.T, config PairConfig) {
 	if !*tryAll {
 		pairs = samplePairs(t, pairs)
 	}
+	stride := 1
+	if config.HasManyStops && !*tryAll {
+		stride = tier.Size(3, 1)
+	}
 	trials := 0
 	for _, p := range pairs {
 		t.Run(p.String(), func(t *testing.T) {
-			for stop := 1; !t.Failed() && tryPair(t, &config, p, stop); stop++ {
+			for stop := 1; !t.Failed() && tryPair(t, &config, p, stop); stop += stride {
 				trials++
 			}
 		})
