@@ -202,7 +202,7 @@ func TestRetryLeavesAJobWhoseTwinIsUnfinished(t *testing.T) {
 
 // The process that retried the job has crashed before it could reopen the event.
 func TestInterruptedRetryDoesNotCountAsASuccess(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		id := b.insertNew("alice")
 		b.drain(succeed)
 		b.exec("UPDATE rheo_jobs SET status = 'queued', attempt = 0")

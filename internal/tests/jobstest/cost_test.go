@@ -16,7 +16,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/jobs"
 )
 
@@ -103,7 +102,6 @@ func TestRunningJobsShareOnePoll(t *testing.T) {
 }
 
 func TestCancellationArrivesWithinASecond(t *testing.T) {
-	tier.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) {
 		b := newTestbed(t, "sqlite")
 		var ids []string

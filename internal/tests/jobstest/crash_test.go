@@ -20,14 +20,14 @@ import (
 func TestCrashesUnderBatches(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	for _, kind := range []string{"postgres", "mysql", "sqlite"} {
+	for _, kind := range oneOrAll("postgres") {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			c := newCrashRun(t, kind)
 			troubles := []func(worker int){
 				c.crash, c.crash, c.crashAll, c.crashServer, c.cutWorker, c.cutWorker, c.cutInserts, c.drain, c.withdrawLastJobs,
 			}
-			for range tier.Size(2, 15) {
+			for range tier.Size(1, 15) {
 				for _, i := range c.random.Perm(len(troubles)) {
 					c.addBatches()
 					troubles[i](c.random.IntN(len(c.workers)))

@@ -10,7 +10,7 @@ import (
 )
 
 func TestDrainFreesTheKeyOfAJobThatNeverReturned(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		_, err := b.Stream().EnsureGroup(b.t.Context(), "workers", &rheo.GroupConfig{MaxAttempts: 1})
 		must(b.t, err)
 		id := b.insertNew("alice")
@@ -25,7 +25,7 @@ func TestDrainFreesTheKeyOfAJobThatNeverReturned(t *testing.T) {
 
 // The job's event is finished while its handler, in another process, has yet to set the result.
 func TestDrainLeavesAJobThatHasCommittedAndStillRuns(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		b.startWorker(rheo.Policy{}, nil)
 		id := b.insertNew("alice")
 		c := b.nextCall(id)

@@ -109,7 +109,7 @@ func TestNoOutcomeRefillsAnErasedRow(t *testing.T) {
 }
 
 func TestEraseBetweenTheFetchAndTheStart(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		q := b.newQueue("two", "workers", &rheo.StreamConfig{Partitions: 2}, nil, nil)
 		appendTo := func(partition int, key string) {

@@ -196,7 +196,7 @@ func TestRemoveOld(t *testing.T) {
 }
 
 func TestRetention(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		q := b.newQueue("short", "workers", &rheo.StreamConfig{MaxEvents: 1}, nil, nil)
 		failed := q.insertNew("failed")
@@ -259,7 +259,7 @@ func TestJobsWhoseEventsAreGone(t *testing.T) {
 }
 
 func TestHandlerThatBypassesTheTable(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		id := b.insertNew("alice")
 		rheotest.Consume(b.t, b.group, rheo.Route(Export.Handle(succeed)))
 		b.exec("UPDATE rheo_jobs SET run_at = 1, updated_at = 1")
@@ -269,7 +269,7 @@ func TestHandlerThatBypassesTheTable(t *testing.T) {
 }
 
 func TestGiveUpAWaitingJob(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		stop := b.startWorker(rheo.Policy{}, nil)
 		id := b.insertNew("alice")
@@ -286,7 +286,7 @@ func TestGiveUpAWaitingJob(t *testing.T) {
 }
 
 func TestRheotest(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		client := b.group.Stream().Client()
 		runs := 0
@@ -319,7 +319,7 @@ func TestRheotest(t *testing.T) {
 
 // A job with a bad payload never reaches its handler, and a drain is over before the table hears of the dead letter.
 func TestDrainFreesTheKeyOfAnUndecodableJob(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		_, err := b.Stream().EnsureGroup(b.t.Context(), "workers", &rheo.GroupConfig{MaxAttempts: 1})
 		must(b.t, err)
 		bad := unique("alice")

@@ -165,7 +165,7 @@ func TestDuplicateOfACancelledTwinIsNew(t *testing.T) {
 }
 
 func TestSnoozeIsNoAttempt(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		b.startWorker(rheo.Policy{MaxAttempts: 1}, nil)
 		id := b.insertNew("alice")
@@ -178,7 +178,7 @@ func TestSnoozeIsNoAttempt(t *testing.T) {
 }
 
 func TestCancelBeforeTheStart(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		cancelled := b.insertNew("alice")
 		expect(t, b.cancel(cancelled), true)
@@ -216,7 +216,7 @@ func TestDelayedJob(t *testing.T) {
 }
 
 func TestCancelWhileRunning(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		b.startWorker(rheo.Policy{MaxAttempts: 1}, nil)
 		id := b.insertNew("alice")
@@ -242,7 +242,7 @@ func TestCancelWhileRunning(t *testing.T) {
 }
 
 func TestLastFailure(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		b.startWorker(rheo.Policy{MaxAttempts: 2}, nil)
 		for i, failure := range []struct {
@@ -271,7 +271,7 @@ func TestLastFailure(t *testing.T) {
 }
 
 func TestTimeouts(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		for name, start := range map[string]func() (stop func()){
 			"Policy.Timeout": func() func() {
@@ -297,7 +297,7 @@ func TestTimeouts(t *testing.T) {
 }
 
 func TestHandlerThatNeverReturns(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		b.startWorker(rheo.Policy{MaxAttempts: 1}, nil)
 		id := b.insertNew("alice")
@@ -338,7 +338,7 @@ func TestRedrive(t *testing.T) {
 }
 
 func TestOperatorGivesUp(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		b.startWorker(rheo.Policy{}, nil)
 		id := b.insertNew("alice")
@@ -385,7 +385,7 @@ func TestHandlerThatHasLostItsLease(t *testing.T) {
 
 // A process can stall after its fetch, and call the handler when another process has long since taken over.
 func TestHandlerThatStartsAfterLosingItsLease(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		b.startWorker(rheo.Policy{}, nil)
 		stalled := rheo.Route(b.handle(Export, func(context.Context, *rheo.Delivery, string) error { return errBusy }, rheo.Policy{}))
@@ -404,7 +404,7 @@ func TestHandlerThatStartsAfterLosingItsLease(t *testing.T) {
 }
 
 func TestReplayRepeatsNoFinishedJob(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		b.startWorker(rheo.Policy{}, nil)
 		id := b.insertNew("alice")
@@ -434,7 +434,7 @@ func TestEventWithoutARow(t *testing.T) {
 }
 
 func TestIgnoredJobIsCancelled(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		inserted := b.insertNew("alice")
 		appended := "jobs/" + b.append(unique("bob"))[0].ID
@@ -450,7 +450,7 @@ func TestIgnoredJobIsCancelled(t *testing.T) {
 }
 
 func TestShutdownInterruptsAJob(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		stop := b.startWorker(rheo.Policy{MaxAttempts: 1}, &rheo.ConsumerOptions{StopTimeout: time.Millisecond})
 		id := b.insertNew("alice")

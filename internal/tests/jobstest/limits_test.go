@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/jobs"
 	"github.com/rheo-go/rheo/store/sqlitestore"
 )
@@ -39,6 +40,7 @@ func (b *testbed) dieWhileRaising(attempts int, isAfterWrite bool) {
 }
 
 func TestCrashWhileRaisingAttemptsKeepsTheFormerLimit(t *testing.T) {
+	tier.SlowWithRace(t)
 	// These are the policies of the version before the crash, of the one that crashes, and of the next.
 	for _, c := range []struct{ before, dying, next int }{{5, 8, 8}, {5, 8, 5}, {5, 8, 0}, {5, -1, 10}, {0, 8, 8}} {
 		for _, isAfterWrite := range []bool{false, true} {

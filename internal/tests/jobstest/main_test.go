@@ -19,12 +19,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 	"go.uber.org/goleak"
-	_ "modernc.org/sqlite"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
-	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/jobs"
 	"github.com/rheo-go/rheo/store/mysqlstore"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -151,14 +149,20 @@ func openSQL(ctx context.Context, url, mysqlOptions string, options *rheo.Option
 	return startApp(ctx, db, newStore(url, db), rheo.NewTransactor(db, db.BeginTx, nil), options, func() {})
 }
 
-func openDB(url, mysqlOptions string) (*sql.DB, error) {
+func openDB(url, mysqlOptions string) (db *sql.DB, err error) {
 	switch {
 	case isSQLite(url):
-		return sql.Open("sqlite", url+"?_txlock=immediate&_pragma=busy_timeout(60000)&_pragma=journal_mode(WAL)&_pragma=synchronous(OFF)")
+		db, err = sql.Open(sqliteDriver, url+sqliteOptions)
 	case isPostgres(url):
-		return sql.Open("pgx", url)
+		db, err = sql.Open("pgx", url)
+	default:
+		db, err = sql.Open("mysql", url+mysqlOptions)
 	}
-	return sql.Open("mysql", url+mysqlOptions)
+	if err != nil {
+		return nil, err
+	}
+	db.SetMaxIdleConns(10) // with the default of two, connecting costs a busy test more than its statements do
+	return db, nil
 }
 
 type sqlStore interface {
@@ -229,29 +233,25 @@ type testbed struct {
 // patience is reached only by a test that fails.
 const patience = 2 * time.Minute
 
-func onEachDatabase(t *testing.T, test func(*testbed)) {
-	t.Helper()
-	onDatabases(t, []string{"postgres", "mysql", "sqlite"}, test)
-}
-
-func onDatabases(t *testing.T, kinds []string, test func(*testbed)) {
-	t.Helper()
-	tier.Ordinary(t)
-	t.Parallel()
-	for _, kind := range kinds {
-		t.Run(kind, func(t *testing.T) {
-			t.Parallel()
-			test(newTestbed(t, kind))
-		})
+// postgresSchema saves each test the installation of the store's schema. The job table is left to the test.
+var postgresSchema = testservers.PostgresTemplate{Prepare: func(tb testing.TB, url string) {
+	tb.Helper()
+	db, err := openDB(url, "")
+	if err != nil {
+		tb.Fatal(err)
 	}
-}
+	store := newStore(url, db)
+	if err := errors.Join(store.EnsureSchema(tb.Context()), store.Close(), db.Close()); err != nil {
+		tb.Fatal(err)
+	}
+}}
 
 func newTestbed(t *testing.T, kind string) *testbed {
 	t.Helper()
 	b := &testbed{t: t, kind: kind, calls: make(chan *call), notices: make(chan string, 1000)}
 	switch kind {
 	case "postgres":
-		b.url = testservers.Postgres(t).Database(t)
+		b.url = postgresSchema.Database(t)
 		b.address = testservers.Postgres(t).Address()
 	case "mysql":
 		server := testservers.MySQL(t)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/jobs"
 	"github.com/rheo-go/rheo/observe"
 )
@@ -265,7 +266,8 @@ func (l *appendLog) End(_ context.Context, operation observe.Operation, result o
 }
 
 func TestManyJobsMakeOneAppendForEachTenThousand(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	tier.Ordinary(t)
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		log := new(appendLog)
 		b.app = b.keep(openApp(t.Context(), b.url, &rheo.Options{Observer: log}))
@@ -362,7 +364,7 @@ func TestManyJobsCanBeCancelledAtOnce(t *testing.T) {
 }
 
 func TestManyJobsNoticeADeletedStream(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		q := b.openBulkQueue()
 		requests := slices.Concat(requestOrdinary(2, time.Time{}), requestUnique("a", "b"))

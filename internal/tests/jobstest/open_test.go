@@ -78,7 +78,6 @@ func (m *mailer) configure(stream string, config *rheo.GroupConfig) *rheo.Group 
 // inFakeTime runs a test on SQLite, where time passes only while all goroutines are waiting.
 func inFakeTime(t *testing.T, test func(*testbed)) {
 	t.Helper()
-	tier.Ordinary(t)
 	synctest.Test(t, func(t *testing.T) { test(newTestbed(t, "sqlite")) })
 }
 
@@ -91,7 +90,7 @@ func passTime(duration time.Duration) {
 func reject(context.Context, *rheo.Delivery, string) error { return rheo.Reject(errBusy) }
 
 func TestOpenCreatesWhatIsMissingAndChangesNothingElse(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		describe := func(m *mailer, name string) string {
 			stream, err := m.client.Stream(name).Info(t.Context())
@@ -154,6 +153,7 @@ func TestOpenMistakes(t *testing.T) {
 }
 
 func TestPoliciesRaiseTheLimitsOnlyForTheirOwnTypes(t *testing.T) {
+	tier.SlowWithRace(t)
 	for _, c := range []struct{ group, policy, others int }{{0, 30, 25}, {3, 5, 3}} {
 		inFakeTime(t, func(b *testbed) {
 			m := b.openMailer(jobs.Low)
@@ -185,6 +185,7 @@ func TestPoliciesRaiseTheLimitsOnlyForTheirOwnTypes(t *testing.T) {
 }
 
 func TestOtherTypesKeepTheirAttemptsAcrossDeploys(t *testing.T) {
+	tier.SlowWithRace(t)
 	for _, c := range []struct {
 		group    int
 		policies []int

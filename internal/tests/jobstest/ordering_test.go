@@ -19,7 +19,7 @@ func (b *testbed) expectOrdering(group *rheo.Group, want rheo.Ordering, isDefaul
 }
 
 func TestJobsOfOneKeyRunInParallelByDefault(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		b.expectOrdering(b.group, rheo.OrderingNone, false)
 		b.startWorker(rheo.Policy{}, nil) // its start must not bring the default back
 		first := b.nextCall(b.insert(Export.New("alice", "first"), 0))
@@ -31,7 +31,7 @@ func TestJobsOfOneKeyRunInParallelByDefault(t *testing.T) {
 }
 
 func TestNewKeepsAChosenOrdering(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		for i, c := range []struct {
 			config rheo.GroupConfig
 			want   rheo.Ordering
@@ -47,7 +47,7 @@ func TestNewKeepsAChosenOrdering(t *testing.T) {
 }
 
 func TestInsertBeforeTheGroupExists(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		stream, err := b.Stream().Client().EnsureStream(b.t.Context(), "mails", nil)
 		must(b.t, err)
 		b.insertAndRun(stream.Group("workers"), b.app)

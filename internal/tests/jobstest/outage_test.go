@@ -104,7 +104,7 @@ func TestBrokenTableCostsNoAttempt(t *testing.T) {
 
 // The table adds an OnLastFailure of its own, which must not make Rheo warn a program that has none.
 func TestStrictOrder(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		var logged warnings
 		b.app, logged = b.openLoggingApp(b.url)
 		config := &rheo.GroupConfig{Ordering: rheo.OrderingKey, StrictOrder: true, MinRetryDelay: time.Hour, MaxRetryDelay: time.Hour}

@@ -83,7 +83,7 @@ func TestOccurrenceRunsOnceWhenItsPriorityChanges(t *testing.T) {
 
 // A program moves from Stream.Repeat, whose events aren't marked as periodic, to Table.Repeat with a priority.
 func TestOccurrenceFromTheStreamRunsOnce(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		m := b.openMailer(jobs.High)
 		log := new(workLog)
 		for i, order := range [][]jobs.Priority{{jobs.Normal, jobs.High}, {jobs.High, jobs.Normal}} {
@@ -103,7 +103,7 @@ func TestOccurrenceFromTheStreamRunsOnce(t *testing.T) {
 }
 
 func TestStartingNowRunsOnceWhenItsPriorityChanges(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		times := rheo.StartingNow(fixedTimes{time.Now().Add(-time.Hour), time.Now().Add(time.Hour)})
 		log := new(workLog)
 		for _, priority := range []jobs.Priority{jobs.High, jobs.Normal, jobs.Low} {
@@ -177,7 +177,7 @@ func TestOtherJobsWithTheSameIDRunInEachClass(t *testing.T) {
 }
 
 func TestOperatorActsOnAnUrgentOccurrence(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		ctx := t.Context()
 		last := time.Now().Add(-time.Hour).Truncate(time.Second).UTC()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/jobs"
 )
 
@@ -70,6 +71,7 @@ func (l *workLog) String() string {
 }
 
 func TestUrgentJobStartsBehindABacklog(t *testing.T) {
+	tier.Ordinary(t)
 	for name, c := range map[string]struct {
 		config rheo.GroupConfig
 		result error

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/jobs"
 )
 
@@ -118,7 +119,7 @@ func TestCancelFromAnotherProcess(t *testing.T) {
 }
 
 func TestDeploy(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		old := b.startProcess("old version")
 		long := b.insertNew("alice")
@@ -146,7 +147,7 @@ func TestDeploy(t *testing.T) {
 }
 
 func TestCrash(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		ids := []string{b.insertNew("alice"), b.insertNew("bob")}
 		p := b.startProcess("crashes")
@@ -178,7 +179,8 @@ func TestCrashAfterTheTransaction(t *testing.T) {
 }
 
 func TestJobThatKeepsCrashing(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	tier.Ordinary(t)
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		id := b.insertNew("alice")
 		p := b.startProcess("crashes")

@@ -27,7 +27,7 @@ func TestTwinsHaveTheSameQueueTypeAndKey(t *testing.T) {
 }
 
 func TestOtherGroupLeavesAnInsertedJobAlone(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		audit := b.newQueue("jobs", "audit", nil, nil, nil)
 		id := b.insertNew("alice")
 		audit.drain(succeed)
@@ -57,7 +57,7 @@ func TestEventWithTheIDOfAWaitingJobGetsItsOwnRow(t *testing.T) {
 }
 
 func TestIDThatReturnsAfterRetentionRunsAgain(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		q := b.newQueue("short", "workers", &rheo.StreamConfig{MaxEvents: 1}, nil, nil)
 		for round := range 3 {
 			q.append(rheo.Event{ID: "nightly", Type: Export.Name(), Payload: rheo.JSON("")}, Export.New("", ""))
@@ -96,7 +96,7 @@ func TestSweepCoversEachStatusOfItsOwnQueue(t *testing.T) {
 }
 
 func TestSweepLooksInTheJobsOwnPartition(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		q := b.newQueue("two", "workers", &rheo.StreamConfig{Partitions: 2}, nil, nil)
 		for partition, w := range []work{succeed, retryLater} {
 			_, err := q.Stream().AppendTo(b.t.Context(), partition, Export.New("", ""))
@@ -108,7 +108,7 @@ func TestSweepLooksInTheJobsOwnPartition(t *testing.T) {
 }
 
 func TestDeadLetterOfAnotherGroupFailsNoJob(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		audit := b.newQueue("jobs", "audit", nil, nil, nil)
 		id := b.insertNew("alice")
 		own := audit.insertNew("bob")

@@ -19,6 +19,7 @@ import (
 // from an application or an operator, or a part of a delivery: the fetch, the start of the handler, or its return.
 // Nothing happens by itself, because every lease and delay lasts an hour, so a seed repeats the same steps.
 func TestRandomModel(t *testing.T) {
+	tier.Long(t) // TestRandomModelWithBatches has all of its steps
 	onEachDatabase(t, func(b *testbed) {
 		p := newRandomPlay(b, nil)
 		p.play(p.listSteps(), 400)

@@ -41,7 +41,7 @@ type randomRun struct {
 }
 
 func TestRandomSteps(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onDatabases(t, oneOrAll("mysql"), func(b *testbed) {
 		r := newRandomRun(b)
 		// Every kind of trouble happens, at a random point and to a random worker.
 		troubles := []func(worker int){

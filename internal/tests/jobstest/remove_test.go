@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/jobs"
 )
 
@@ -29,7 +30,8 @@ func (m *mailer) setMaxAge(age time.Duration, streams ...string) {
 }
 
 func TestDrainRemovesOldJobs(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	tier.Ordinary(t)
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		ctx := t.Context()
 		m := b.openMailer(jobs.Low)

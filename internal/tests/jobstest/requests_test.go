@@ -107,7 +107,7 @@ func TestCancellingTheScheduledEventCancelsTheJob(t *testing.T) {
 }
 
 func TestJobWithoutAHandlerShowsItsAttempts(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		q := b.newQueue("slow", "workers", nil, &rheo.GroupConfig{MinRetryDelay: time.Hour, MaxRetryDelay: time.Hour}, nil)
 		inserted := q.insert(Import.New("", ""), 0)
@@ -127,7 +127,7 @@ func TestJobWithoutAHandlerShowsItsAttempts(t *testing.T) {
 
 // The group's filter has the type, but this version of the program doesn't ask for it.
 func TestJobThatTheProgramRefusesShowsItsAttempts(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		config := rheo.GroupConfig{Filter: rheo.Filter{Types: []string{Import.Name()}}, MinRetryDelay: time.Hour, MaxRetryDelay: time.Hour}
 		id := b.newQueue("slow", "workers", nil, &config, nil).insert(Import.New("", ""), 0)
 		b.app = b.openApp()
@@ -140,7 +140,7 @@ func TestJobThatTheProgramRefusesShowsItsAttempts(t *testing.T) {
 }
 
 func TestLateSuccessReplacesTheVerdict(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		for _, c := range []struct {
 			result error
@@ -186,7 +186,7 @@ func TestRepairedJobIsQueuedAtOnce(t *testing.T) {
 }
 
 func TestGivenUpJobFailsAtOnce(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		id := b.insertNew("alice")
 		b.drain(retryLater)
 		_, err := b.group.GiveUpKey(b.t.Context(), "alice")
@@ -285,7 +285,7 @@ func TestOutageCostsNoResult(t *testing.T) {
 
 // With one event per hour, a job that took a turn would make the live one wait for longer than the test does.
 func TestCancelledJobTakesNoTurnOfARate(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		hourly := rheo.Rate{Events: 1, Per: time.Hour}
 		for i, c := range []struct {
 			config  rheo.GroupConfig
@@ -311,7 +311,7 @@ func TestCancelledJobTakesNoTurnOfARate(t *testing.T) {
 }
 
 func TestJobKeepsItsLastAttempts(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		q := b.newQueue("many", "workers", nil, &rheo.GroupConfig{MaxAttempts: 40}, nil)
 		id := q.insertNew("alice")
@@ -346,7 +346,7 @@ func TestJobKeepsItsLastAttempts(t *testing.T) {
 }
 
 func TestStateSaysWhatBecameOfTheJob(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		ctx := t.Context()
 		succeeded := b.insertNew("succeeded")

@@ -201,7 +201,7 @@ func TestSetUpMistakes(t *testing.T) {
 }
 
 func TestTwoQueuesRunTogether(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		other := b.newQueue("other", "workers", nil, nil, nil)
 		ids := []string{b.insertNew("alice"), other.insertNew("alice")} // a twin is in the same queue
 		ctx, stop := context.WithCancel(b.t.Context())

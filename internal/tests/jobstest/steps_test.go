@@ -231,7 +231,7 @@ func TestCancelKeyReachesEveryRunningJob(t *testing.T) {
 }
 
 func TestReplayRunsNoCancelledJob(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		id := b.insertNew("alice")
 		b.cancel(id)
 		b.drain(b.mustNotRun)
@@ -244,7 +244,7 @@ func TestReplayRunsNoCancelledJob(t *testing.T) {
 }
 
 func TestTwinOfAFailedJobIsNotBlockedInStrictOrder(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		q := b.newQueue("strict", "workers", nil, &rheo.GroupConfig{Ordering: rheo.OrderingKey, StrictOrder: true}, nil)
 		failed := q.insertNew("alice")
 		b.exec("UPDATE rheo_jobs SET status = 'failed', unique_key = NULL") // as if it had been skipped and replayed

@@ -278,7 +278,7 @@ func TestUniqueJobsOnAFullPool(t *testing.T) {
 }
 
 func TestPlainConsumerFollowsARecreatedStream(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		must(b.t, b.Stream().Delete(b.t.Context()))
 		group := b.ensureWorkers(b.Stream().Client(), "jobs")
 		id := "jobs/" + b.append(Export.New("", ""))[0].ID
