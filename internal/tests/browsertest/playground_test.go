@@ -15,7 +15,9 @@ func startPlayground(t *testing.T) string {
 	program, temporary := filepath.Join(t.TempDir(), "playground"), t.TempDir()
 	build := exec.Command("go", "build", "-ldflags=-s", "-buildvcs=false", "-o", program, "./cmd/rheo/playground")
 	build.Dir, build.Stderr = "../../..", os.Stderr
-	build.Env = append(build.Environ(), "GOWORK=")
+	if os.Getenv("GOWORK") == "off" { // otherwise keep the workspace, whose dependencies are already compiled
+		build.Env = append(build.Environ(), "GOWORK=")
+	}
 	must(t, build.Run())
 	cmd := exec.Command(program, "--listen", "127.0.0.1:0")
 	cmd.Env, cmd.Stderr = append(os.Environ(), "TMPDIR="+temporary), os.Stderr

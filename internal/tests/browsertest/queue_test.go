@@ -26,6 +26,7 @@ import (
 	"github.com/rheo-go/rheo/dashboard"
 	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/jobs"
 	"github.com/rheo-go/rheo/store/pgstore"
 	"github.com/rheo-go/rheo/store/sqlitestore"
@@ -65,7 +66,7 @@ var silent = slog.New(slog.DiscardHandler)
 
 func onSQLStores(t *testing.T, test func(q *queue)) {
 	t.Helper()
-	for _, database := range []string{"sqlite", "postgres"} {
+	for _, database := range tier.Size([]string{"sqlite"}, []string{"sqlite", "postgres"}) { // the pages' code is the same
 		t.Run(database, func(t *testing.T) {
 			t.Parallel()
 			test(openQueue(t, database))

@@ -14,7 +14,7 @@ import (
 func TestMeasure(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	onEach(t, measure)
+	onAnyStore(t, measure)
 }
 
 func measure(s *shellOf) {
@@ -187,7 +187,7 @@ func keysOf(value any) []string {
 
 func TestGroups(t *testing.T) {
 	t.Parallel()
-	onEach(t, checkGroups)
+	onStores(t, newStores, checkGroups)
 }
 
 func checkGroups(s *shellOf) {
@@ -316,7 +316,7 @@ func TestBench(t *testing.T) {
 func TestBenchOfStore(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	onEach(t, func(s *shellOf) {
+	onAnyStore(t, func(s *shellOf) {
 		kind, _, _ := strings.Cut(s.store, ":")
 		contains(s.t, s.ok("bench", "--events", "20", "--callers", "2", "--batch-size", "3"), kind, "fetch+settle", "latency")
 	})

@@ -14,7 +14,7 @@ import (
 func TestCopy(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	onEach(t, checkCopy)
+	onStores(t, newStores, checkCopy)
 }
 
 func checkCopy(s *shellOf) {

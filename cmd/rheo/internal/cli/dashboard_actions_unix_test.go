@@ -40,6 +40,9 @@ func TestDashboardActsOnceOnWhatItCounted(t *testing.T) {
 	for kind, newURL := range urls {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
+			if kind == "mysql" || kind == "mongodb" { // they have the same delivery rules as SQLite
+				tier.Long(t)
+			}
 			var store rheo.Store = memstore.New(nil)
 			if newURL != nil {
 				store = connectMigrated(t, newURL(t))

@@ -50,7 +50,7 @@ func TestDemo(t *testing.T) {
 func TestDemoStays(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	onEach(t, func(s *shellOf) {
+	onAnyStore(t, func(s *shellOf) {
 		contains(s.t, s.ok("demo"), "The store stays", orderedNotices, "The two processes together saw 1,707 IDs; alarms has 0 left")
 		contains(s.t, s.ok("group", "info", "quakes", "alarms"), "0 events unfinished")
 	})

@@ -58,7 +58,7 @@ func (found findings) expect(level database.Level, check, text string) database.
 func TestDoctor(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
-	onEach(t, func(s *shellOf) {
+	onStores(t, newStores, func(s *shellOf) {
 		s.ok("stream", "create", "orders", "--partitions", "4", "--max-events", "100")
 		s.ok("group", "create", "orders", "billing", "--ordering", "none")
 		healthy := s.runDoctor()

@@ -18,7 +18,7 @@ import (
 // TestFailures looks at events that fail, and repairs them.
 func TestFailures(t *testing.T) {
 	t.Parallel()
-	onEach(t, checkFailures)
+	onStores(t, newStores, checkFailures)
 }
 
 func checkFailures(s *shellOf) {

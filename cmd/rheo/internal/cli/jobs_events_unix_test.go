@@ -52,7 +52,7 @@ func TestTraceAndWaitTellOfTheJob(t *testing.T) {
 
 func TestReplayNamesTheJobsThatWontRun(t *testing.T) {
 	t.Parallel()
-	onEachSQL(t, func(s *shellOf) {
+	onAnySQL(t, func(s *shellOf) {
 		q := s.openQueue("exports")
 		q.insert("ada", exportArgs{}) // its event will be gone, so the replay doesn't cover it
 		q.work()

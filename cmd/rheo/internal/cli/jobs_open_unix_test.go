@@ -69,7 +69,7 @@ func findSuggestion(t *testing.T, output, purpose string) string {
 
 func TestChoosingTheRaisedAttemptsIsAChange(t *testing.T) {
 	t.Parallel()
-	onEachSQL(t, func(s *shellOf) {
+	onAnySQL(t, func(s *shellOf) {
 		q := s.openMail()
 		handler := rheo.Route(jobs.Handle(q.table, exportJob, runExport, rheo.Policy{MaxAttempts: 40}))
 		_, err := q.table.NewConsumer(handler, nil).Drain(s.t.Context())
@@ -81,7 +81,7 @@ func TestChoosingTheRaisedAttemptsIsAChange(t *testing.T) {
 
 func TestProgressIsShown(t *testing.T) {
 	t.Parallel()
-	onEachSQL(t, func(s *shellOf) {
+	onAnySQL(t, func(s *shellOf) {
 		const progress = "412 of 900\x1b[2J\nresult      forged"
 		q := s.openMail()
 		id := q.insert("ada", exportArgs{})
@@ -115,7 +115,7 @@ func TestProgressIsShown(t *testing.T) {
 
 func TestWaitingJobIsShown(t *testing.T) {
 	t.Parallel()
-	onEachSQL(t, func(s *shellOf) {
+	onAnySQL(t, func(s *shellOf) {
 		q := s.openMail()
 		rejected := exportJob.New("eve", exportArgs{Reject: "no"})
 		last, members := q.insertBatch(newMail("report", jobs.High), newMail("ada", jobs.Low), newMail("bob", jobs.Normal), rejected)
@@ -146,7 +146,7 @@ func TestWaitingJobIsShown(t *testing.T) {
 
 func TestWaitingJobIsCancelledAndRetried(t *testing.T) {
 	t.Parallel()
-	onEachSQL(t, func(s *shellOf) {
+	onAnySQL(t, func(s *shellOf) {
 		q := s.openMail()
 		last, members := q.insertBatch(newMail("report", jobs.Normal), newMail("ada", jobs.Low))
 		s.refused(exitFailed, "it is still waiting", "jobs", "retry", last)
@@ -167,7 +167,7 @@ func TestWaitingJobIsCancelledAndRetried(t *testing.T) {
 
 func TestQueueCoversItsClasses(t *testing.T) {
 	t.Parallel()
-	onEachSQL(t, func(s *shellOf) {
+	onAnySQL(t, func(s *shellOf) {
 		q := s.openMail()
 		high := q.insertEvent(newMail("ada", jobs.High), 0)
 		normal := q.insertEvent(newMail("ada", jobs.Normal), 0)
@@ -224,7 +224,7 @@ func TestReplayLeavesOutTheClasses(t *testing.T) {
 
 func TestEraseCoversClassesAndWaitingJobs(t *testing.T) {
 	t.Parallel()
-	onEachSQL(t, func(s *shellOf) {
+	onAnySQL(t, func(s *shellOf) {
 		q := s.openMail()
 		q.insertEvent(newMail("bob", jobs.Normal), 0)
 		q.insertEvent(jobs.WithPriority(exportJob.New("bob", exportArgs{Email: "7"}), jobs.High), 0)
@@ -268,7 +268,7 @@ func TestStreamCommandsNameTheOtherClasses(t *testing.T) {
 
 func TestCopyAndExportReportWaitingJobs(t *testing.T) {
 	t.Parallel()
-	onEachSQL(t, func(s *shellOf) {
+	onAnySQL(t, func(s *shellOf) {
 		q := s.openMail()
 		last, _ := q.insertBatch(newMail("report", jobs.Low), newMail("ada", jobs.Normal))
 		file := filepath.Join(s.t.TempDir(), "low.gz")

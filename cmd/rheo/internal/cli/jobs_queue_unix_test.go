@@ -55,6 +55,16 @@ func runExport(ctx context.Context, d *rheo.Delivery, args exportArgs) error {
 	return nil
 }
 
+// onAnySQL runs a test that doesn't depend on the job table's SQL. It uses the servers only in the long tier.
+func onAnySQL(t *testing.T, test func(s *shellOf)) {
+	t.Helper()
+	if tier.IsLong() {
+		onEachSQL(t, test)
+		return
+	}
+	test(newSQLite(t))
+}
+
 // onEachSQL runs a test with a new store of each kind that can have jobs.
 func onEachSQL(t *testing.T, test func(s *shellOf)) {
 	t.Helper()

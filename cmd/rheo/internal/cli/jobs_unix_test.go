@@ -50,7 +50,7 @@ func TestJobsAreFound(t *testing.T) {
 
 func TestJobIsShown(t *testing.T) {
 	t.Parallel()
-	onEachSQL(t, func(s *shellOf) {
+	onAnySQL(t, func(s *shellOf) {
 		q := s.openQueue("exports")
 		event := exportJob.New("ada", exportArgs{Failures: 2, Result: []byte("orders.csv")})
 		event.Metadata = map[string]string{"tenant": "acme"}
@@ -167,7 +167,7 @@ func TestJobMistakesChangeNothing(t *testing.T) {
 
 func TestManyJobsAreCountedFirst(t *testing.T) {
 	t.Parallel()
-	onEachSQL(t, func(s *shellOf) {
+	onAnySQL(t, func(s *shellOf) {
 		q := s.openQueue("exports")
 		q.insert("ada", exportArgs{})
 		q.insert("ada", exportArgs{Reject: "no"})

@@ -99,7 +99,7 @@ func extractLastRelease(t *testing.T) string {
 
 // compileExamples compiles the examples in dir and their tests, and returns the errors. An overlay puts them in the
 // place of today's examples, so that they use the working tree and its build cache.
-func compileExamples(t *testing.T, dir string) (failures []string) {
+func compileExamples(t *testing.T, dir string) []string {
 	t.Helper()
 	place := value(filepath.Abs(filepath.Join(docsRoot, "examples")))(t)
 	replace := make(map[string]string)
@@ -115,9 +115,19 @@ func compileExamples(t *testing.T, dir string) (failures []string) {
 	overlay := filepath.Join(t.TempDir(), "overlay.json")
 	must(t, os.WriteFile(overlay, value(json.Marshal(struct{ Replace map[string]string }{replace}))(t), 0o600))
 
-	list := exec.CommandContext(t.Context(), "go", "list", "-overlay", overlay, "-e", "-export", "-test", "-deps", "-gcflags=-e",
-		"-f", "{{with .Error}}{{.Err}}{{end}}", "./...")
-	list.Dir = place
+	if len(listCompileErrors(t, place, "-overlay", overlay)) == 0 {
+		return nil
+	}
+	// Without -e, the compiler stops after ten errors. With it, no package comes from the build cache.
+	return listCompileErrors(t, place, "-overlay", overlay, "-gcflags=-e")
+}
+
+// listCompileErrors compiles the packages below dir, and their tests.
+func listCompileErrors(t *testing.T, dir string, flags ...string) (failures []string) {
+	t.Helper()
+	args := slices.Concat([]string{"list", "-e", "-export", "-test", "-deps", "-f", "{{with .Error}}{{.Err}}{{end}}"}, flags, []string{"./..."})
+	list := exec.CommandContext(t.Context(), "go", args...)
+	list.Dir = dir
 	list.Stderr = t.Output()
 	for line := range strings.Lines(string(value(list.Output())(t))) {
 		isDetail := strings.HasPrefix(line, "#") || strings.HasPrefix(line, "\t") || line == "\n"

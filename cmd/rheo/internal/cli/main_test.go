@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rheo-go/rheo/cmd/rheo/demo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // patience is how long a test waits for something that always happens.
@@ -68,10 +70,31 @@ var newStores = map[string]func(*testing.T) string{
 	"sqlite": func(t *testing.T) string { t.Helper(); return "sqlite:" + filepath.Join(t.TempDir(), "store.db") },
 }
 
-// onEach runs a test with a new store of each kind. The shell has the test as s.t.
+// onEach runs a test with a new store of each kind. The shell has the test as s.t. Every command has to connect anew,
+// which costs most on PostgreSQL, so that store is left to the long tier.
 func onEach(t *testing.T, test func(s *shellOf)) {
 	t.Helper()
-	for kind, newStore := range newStores {
+	kinds := maps.Clone(newStores)
+	if !tier.IsLong() {
+		delete(kinds, "postgres")
+	}
+	onStores(t, kinds, test)
+}
+
+// onAnyStore is like onEach, for a costly test that doesn't depend on the kind of store. Only the long tier tries them all.
+func onAnyStore(t *testing.T, test func(s *shellOf)) {
+	t.Helper()
+	if tier.IsLong() {
+		onEach(t, test)
+		return
+	}
+	test(newShell(t))
+}
+
+// onStores is like onEach, for a test whose result depends on the kind of store.
+func onStores(t *testing.T, kinds map[string]func(*testing.T) string, test func(s *shellOf)) {
+	t.Helper()
+	for kind, newStore := range kinds {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			test(&shellOf{t: t, store: newStore(t)})

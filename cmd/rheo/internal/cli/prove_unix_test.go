@@ -20,10 +20,10 @@ import (
 	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
-// chooseTopics returns "" for all topics. Outside the long tier, only SQLite runs them all, and the other stores run
-// the topics that use a sandbox in special ways.
+// chooseTopics returns "" for all topics. Outside the long tier, only the file store runs them all, and the other stores
+// run the topics that use a sandbox in special ways.
 func (s *shellOf) chooseTopics() string {
-	if tier.IsLong() || strings.HasPrefix(s.store, "sqlite:") {
+	if tier.IsLong() || strings.HasPrefix(s.store, "file:") {
 		return ""
 	}
 	return "deletion,heartbeats,transactions,faults"
@@ -112,7 +112,10 @@ func TestProvePostgres(t *testing.T) {
 	pooled := &shellOf{t: t, store: testservers.PgBouncer(t, url)}
 	pooled.checkProofFinds("transaction mode", "rheo_notify=off")
 	pooled.store += "&rheo_notify=off&default_query_exec_mode=exec"
-	contains(t, pooled.checkProofPasses(listAll), allCuts, heldTransactions, "It is in transaction mode")
+	contains(t, pooled.run("prove", "--json", "--only", "settings").stdout, "It is in transaction mode")
+	if tier.IsLong() { // pgstore's own tests also run the suite through a pooler
+		contains(t, pooled.checkProofPasses(listAll), allCuts, heldTransactions, "It is in transaction mode")
+	}
 
 	askPostgres(t, url, "DROP INDEX rheo_events_id")
 	s.checkProofFinds("no valid unique index on (stream_id, partition, id)", "CREATE UNIQUE INDEX CONCURRENTLY")

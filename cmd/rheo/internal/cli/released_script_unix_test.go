@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -24,10 +25,16 @@ func TestReleasedDataAfterThePrintedScript(t *testing.T) {
 		t.Skip("the new release's data is still being written")
 	}
 	t.Parallel()
+	// The oldest release's script has every migration, and the scripts of the later ones are shorter versions of it.
+	samples := []string{"7a41985", "4bdfb174"}
 	for _, name := range []string{"postgres", "mysql", "sqlite", "mongo"} {
 		for _, dir := range value(filepath.Glob("testdata/released/*/" + name))(t) {
-			t.Run(filepath.Base(filepath.Dir(dir))+"/"+name, func(t *testing.T) {
+			release := filepath.Base(filepath.Dir(dir))
+			t.Run(release+"/"+name, func(t *testing.T) {
 				t.Parallel()
+				if !slices.Contains(samples, release) {
+					tier.Long(t)
+				}
 				d := dumpedStores[name](t)
 				d.restore(dir)
 				d.runPrinted(&shellOf{t: t, store: d.url})

@@ -40,7 +40,7 @@ func (s *shellOf) expectHandled(want string) {
 
 func TestReplaySkipped(t *testing.T) {
 	t.Parallel()
-	onEach(t, func(s *shellOf) {
+	onAnyStore(t, func(s *shellOf) {
 		s.deployTypes("a", "a1 b1")
 		s.deployTypes("a b", "a2 b2")
 		if strings.Contains(s.ok("group", "info", "orders", "billing"), "--skipped") {

@@ -113,7 +113,7 @@ func TestErase(t *testing.T) {
 // TestExport moves events to another store, twice.
 func TestExport(t *testing.T) {
 	t.Parallel()
-	onEach(t, func(s *shellOf) {
+	onStores(t, newStores, func(s *shellOf) {
 		t := s.t
 		s.appendFeed()
 		file := filepath.Join(t.TempDir(), "quakes.ndjson.gz")

@@ -53,11 +53,15 @@ const (
 // shopStores keep a group's progress in three different ways: in a ledger, in rows, and in Redis's pending lists.
 var shopStores = []string{"sqlite", "postgres", "redis"}
 
-// playInShop creates the stream orders, calls play, and checks that no healthy order is left behind.
+// playInShop creates the stream orders, calls play, and checks that no healthy order is left behind. PostgreSQL is left
+// to the long tier, as in onEach.
 func playInShop(t *testing.T, kind string, play func(*shop)) {
 	t.Helper()
-	if kind != "sqlite" {
+	switch kind {
+	case "redis":
 		tier.Ordinary(t)
+	case "postgres":
+		tier.Long(t)
 	}
 	s := &shop{t: t, url: newStores[kind](t), groupName: "billing", stops: map[string]func(){}, calls: map[string]int{}}
 	s.options.StopTimeout = time.Millisecond
