@@ -86,6 +86,11 @@ func TestBystanders(t *testing.T) {
 				continue
 			}
 			t.Run(d.name, func(t *testing.T) {
+				// MySQL and MongoDB have SQLite's delivery rules. Their own part is what an open transaction locks.
+				hasLedger := name == mysqlStore || name == mongoStore
+				if hasLedger && !strings.HasPrefix(d.name, "a transaction hangs") {
+					tier.Long(t)
+				}
 				s := openShop(t, server, number, d.billing)
 				d.begin(s)
 				s.checkBystanders(slices.Concat(d.except[name], server.lacks))

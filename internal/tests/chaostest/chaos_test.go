@@ -90,14 +90,20 @@ func TestChaos(t *testing.T) {
 	runOnStores(t, slices.Concat(durableStores, slices.Sorted(maps.Keys(sqliteVariants))), playCampaigns)
 }
 
+// playCampaigns checks the fencing on every store. Outside the long tier, each other campaign plays on at most two: one
+// with rows and one with a ledger.
 func playCampaigns(t *testing.T, name string) {
 	t.Helper()
 	t.Run("fencing", func(t *testing.T) { playFencing(t, name) })
 	if sqliteVariants[name] != "" {
 		return
 	}
-	t.Run("poison", func(t *testing.T) { playPoison(t, name) })
-	t.Run("effects", func(t *testing.T) { playEffects(t, name) })
+	if scale(name == postgresStore || name == fileStore, true) {
+		t.Run("poison", func(t *testing.T) { playPoison(t, name) })
+	}
+	if scale(name == postgresStore || name == sqliteStore, true) {
+		t.Run("effects", func(t *testing.T) { playEffects(t, name) })
+	}
 	if scale(name == fileStore, true) {
 		t.Run("features", func(t *testing.T) { playFeatures(t, name) })
 	}

@@ -33,10 +33,18 @@ func TestCostsStayFlat(t *testing.T) {
 			})
 			if store == "postgresql" || store == "mysql" || store == "sqlite" {
 				t.Run("jobs", func(t *testing.T) {
+					if store == "mysql" {
+						tier.Long(t)
+					}
 					checkJobs(t, newShop(t, store, program, map[size]int{partitions: 1, streams: 1, groups: 1}))
 				})
 			}
-			t.Run("sizes", func(t *testing.T) { checkStore(t, store, program) })
+			t.Run("sizes", func(t *testing.T) {
+				if store == "mongodb" && *sizesFlag == "" {
+					tier.Long(t)
+				}
+				checkStore(t, store, program)
+			})
 		})
 	}
 }
@@ -109,7 +117,7 @@ func (c comparison) measureAll(s *shop) map[string]cost {
 		}
 	}
 	calls := libraryCalls()
-	if s.storeName == "postgresql" || tier.IsLong() {
+	if s.storeName == "mysql" || tier.IsLong() || *sizesFlag != "" {
 		calls = allCalls()
 	}
 	for _, call := range calls {

@@ -12,6 +12,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/jobs"
 	"github.com/rheo-go/rheo/store"
 )
@@ -208,10 +209,11 @@ func (h *history) measureCalls() map[string]cost {
 	return costs
 }
 
-// checkJobs compares the costs of calls with 1,000 and with 5,000 jobs of each outcome.
+// checkJobs compares the costs of calls before and after the finished jobs have grown fivefold.
 func checkJobs(t *testing.T, s *shop) {
 	t.Helper()
-	const small, added = 1000, 4000
+	small := tier.Size(400, 1000) // of each outcome
+	added := 4 * small
 	h := &history{shop: s, table: s.openJobs(s.billing), admin: jobs.NewAdmin(s.client)}
 	h.grow(small)
 	before := h.measureCalls()
@@ -223,7 +225,7 @@ func checkJobs(t *testing.T, s *shop) {
 		}
 	}
 	if s.proxy != nil { // SQLite has no count of rows
-		h.checkRowsPerJob(small + added)
+		h.checkRowsPerJob(int64(small + added))
 	}
 }
 

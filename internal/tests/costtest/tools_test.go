@@ -29,7 +29,9 @@ func buildProgram(t *testing.T) string {
 	program := filepath.Join(t.TempDir(), "rheo")
 	build := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", program, ".")
 	build.Dir = "../../../cmd/rheo"
-	build.Env = append(os.Environ(), "GOWORK=")
+	if os.Getenv("GOWORK") == "off" { // otherwise keep the workspace, whose dependencies are already compiled
+		build.Env = append(os.Environ(), "GOWORK=")
+	}
 	if output, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("cannot build the command line tool: %v\n%s", err, output)
 	}

@@ -37,16 +37,21 @@ type program struct {
 
 func (p program) String() string { return p.name }
 
-// listTroubles returns the troubles that the program meets on one kind of database. Unless all cases are wanted, the
-// program's databases share out the troubles, starting at a point that depends only on the program's name.
+// listTroubles returns the troubles that the program meets on one kind of database. Unless all cases are wanted, it
+// runs without trouble and meets every second of the others, and its databases share these out. Where they start depends
+// only on the program's name.
 func (p program) listTroubles(kind databaseKind, wantsAll bool) (listed []trouble) {
 	kinds := p.on
 	if kinds == nil {
 		kinds = sqlDatabases
 	}
-	start := int(crc32.ChecksumIEEE([]byte(p.name)) % uint32(len(kinds)))
+	if wantsAll && slices.Contains(kinds, kind) {
+		return troubles
+	}
+	start := int(crc32.ChecksumIEEE([]byte(p.name)) % 1000)
 	for i, trouble := range troubles {
-		if wantsAll && slices.Contains(kinds, kind) || kinds[(start+i)%len(kinds)] == kind {
+		isSampled := trouble.name == "none" || (start/len(kinds)+i)%2 == 0
+		if isSampled && kinds[(start+i)%len(kinds)] == kind {
 			listed = append(listed, trouble)
 		}
 	}

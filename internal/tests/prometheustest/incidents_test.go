@@ -9,15 +9,22 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/incidents"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
 // TestIncidents checks that each incident fires its alert with its cause and no other, and that a healthy group has no finding in any scrape.
 func TestIncidents(t *testing.T) {
 	t.Parallel()
+	tried := make(map[string]bool) // by alert and cause
 	for _, incident := range incidents.All() {
+		isRepeat := tried[incident.Alert+incident.Cause]
+		tried[incident.Alert+incident.Cause] = true
 		t.Run(incident.Name, func(t *testing.T) {
 			t.Parallel()
+			if isRepeat { // the command's TestIncidents checks that it has this cause
+				tier.Long(t)
+			}
 			var m *monitor
 			synctest.Test(t, func(t *testing.T) {
 				store := memstore.New(nil)

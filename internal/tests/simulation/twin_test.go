@@ -27,7 +27,7 @@ func forSeeds(t *testing.T, count int, test func(t *testing.T, seed uint64)) {
 // Five minutes after an incident, a group must behave like a twin that never had it.
 func TestSpecialModesEnd(t *testing.T) {
 	tier.Ordinary(t)
-	forSeeds(t, tier.Size(21, 210), func(t *testing.T, seed uint64) {
+	forSeeds(t, tier.Size(7, 210), func(t *testing.T, seed uint64) {
 		t.Helper()
 		incident := simulation.GenerateShort(seed)
 		got := simulation.MeasureAftermath(t, incident)
