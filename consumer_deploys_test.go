@@ -56,6 +56,7 @@ var allTypes = []string{"a", "b", "c", "d"}
 // In any series of deploys, rollbacks and canaries, an event of a type that the filter has listed is handled or becomes
 // a dead letter, and no key stays blocked. If the versions retire their types, only a rollback makes dead letters.
 func TestGeneratedDeploys(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	random := newRandom(t)
 	for i := range tier.Size(24, 600) {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -129,6 +130,7 @@ var (
 )
 
 func TestHandlerGetsOnlyWhatItsProgramAsksFor(t *testing.T) {
+	tier.SlowWithRace(t)
 	random := newRandom(t)
 	for _, way := range []string{"consumer", "batches", "receiver", "drain"} {
 		for _, ordering := range []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey, rheo.OrderingPartition} {
@@ -227,6 +229,7 @@ func (s *describedStore) Groups(ctx context.Context, stream string, names ...str
 
 // Unwanted events use no rate, open no circuit breaker, and need no further calls of the store.
 func TestUnwantedEventsDelayNoOthers(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, rate := range []rheo.Rate{{}, {Events: 10, Per: time.Second}} {
 		synctest.Test(t, func(t *testing.T) {

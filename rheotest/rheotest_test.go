@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/rheotest"
 )
@@ -90,6 +91,7 @@ func TestHandle(t *testing.T) {
 }
 
 func TestConsumeUntilDeadLetter(t *testing.T) {
+	tier.SlowWithRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		group := newGroup(t, nil, rheo.Event{})
 		results := rheotest.Consume(t, group, returnError(errDown))

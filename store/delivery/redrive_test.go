@@ -145,6 +145,7 @@ func TestLargeRedriveSharesFetchesWithRetries(t *testing.T) {
 
 // The lanes at the front of the queue wait for the last redriven events, and the retry's lane is behind them.
 func TestLanesBehindARedriveDoNotStarveOthers(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	const redriven, behind = 6000, 1100
 	h := newHistory(t, "both", orderings[1], 1)

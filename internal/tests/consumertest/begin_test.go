@@ -18,6 +18,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // refusingDatabase is an emptyDatabase that refuses connections until upAt.
@@ -50,6 +51,7 @@ func inEmptyTx(db *sql.DB, work rheo.Handler) rheo.Handler {
 }
 
 func TestRefusedConnectionCostsNoAttempt(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, outage := range []time.Duration{2 * time.Second, 20 * time.Minute} {
 		for name, options := range map[string]*rheo.ConsumerOptions{
@@ -89,6 +91,7 @@ func TestRefusedConnectionCostsNoAttempt(t *testing.T) {
 
 // Each order has its own key and all have one type, so the circuit breaker can't tell the tenants apart.
 func TestRefusingDatabaseDelaysNoOtherEvents(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withStore(t, plain, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {
 		const (

@@ -266,6 +266,7 @@ func TestProbesKeepRateLimit(t *testing.T) {
 
 // Only the failures that open the circuit can make dead letters, however often the process is restarted.
 func TestOutageSparesLastAttempt(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, attempts := range []int{1, 3} {
 		withConfig(t, 1, rheo.GroupConfig{MaxAttempts: attempts}, func(b *testbed) {

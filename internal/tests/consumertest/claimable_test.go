@@ -36,6 +36,9 @@ func TestClaimableShowsWhetherHandlersAreMissing(t *testing.T) {
 		for _, handlerTime := range []time.Duration{50 * time.Millisecond, 100 * time.Millisecond, time.Second} {
 			t.Run(fmt.Sprintf("%+v/%v", f, handlerTime), func(t *testing.T) {
 				t.Parallel()
+				if handlerTime < 100*time.Millisecond { // twice as many events as with the next one
+					tier.Long(t)
+				}
 				config := rheo.GroupConfig{MaxPerKey: f.maxPerKey}
 				if f.maxPerKey == 0 {
 					config.Ordering = rheo.OrderingKey

@@ -287,6 +287,7 @@ func TestHandlerThatNeverReturnsLosesItsPlace(t *testing.T) {
 }
 
 func TestHangingKeyLeavesOnePlace(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, c := range []struct{ limit, processes int }{{2, 1}, {2, 3}, {5, 8}} {
 		withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: c.limit}, func(b *testbed) {

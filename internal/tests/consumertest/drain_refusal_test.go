@@ -12,6 +12,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // A cron job gets no second chance until its next run, and its script may treat any failure as an alarm.
@@ -240,6 +241,7 @@ func TestDrainOutlastsARestartOfItsStore(t *testing.T) {
 
 // A call that returns before its transaction doesn't show that the database is back.
 func TestDrainEndsAlthoughSomeCallsNeedNoConnection(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for name, outcome := range map[string]error{"failure": errHandler, "rejection": rheo.Reject(errHandler), "success": nil} {
 		t.Run(name, func(t *testing.T) {

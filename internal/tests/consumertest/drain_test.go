@@ -130,6 +130,7 @@ func TestDrainGetsPastManyFailures(t *testing.T) {
 }
 
 func TestDrainRepeatsAFailedWakeUp(t *testing.T) {
+	tier.SlowWithRace(t)
 	withGroup(t, func(b *testbed) {
 		b.append(append(numbered("bad", 200), numbered("e", 600)...)...)
 		b.store.Inject(faultstore.Times(20, faultstore.Fail(rheo.ErrUnavailable)), faultstore.Repair)

@@ -152,6 +152,7 @@ func TestLiveEventsUnderContention(t *testing.T) {
 
 // Twenty processes have a backlog that their handlers could finish in 10 seconds. Their settlements leave most of the partition's time to fetches.
 func TestSettlerLingersUnderContention(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withPlainStore(t, func(b *testbed) {
 		b.appendFor(1, numbered("key", 20_000)...)

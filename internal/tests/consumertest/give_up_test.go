@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -52,6 +53,7 @@ func TestGiveUpEndsContextWithinFiveSeconds(t *testing.T) {
 
 // The handler ignores its context for a random time, and returns anything. The event may be given up before the handler begins.
 func TestGivenUpEventKeepsItsKeyUntilHandlerReturns(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	results := []error{nil, errors.New("failed"), rheo.Release(0), rheo.Reject(errors.New("bad")), rheo.Continue("page 2")}
 	for seed := range uint64(60) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -164,6 +165,7 @@ func TestRetriesGoToOtherProcessesOnSlowStore(t *testing.T) {
 
 // While a group skips most events, it ignores notifications, so that only its polls can find an offer.
 func TestRetriesGoToOtherProcessesWithFilter(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for seed := range uint64(24) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -201,6 +203,7 @@ func TestRetriesGoToOtherProcessesWithFilter(t *testing.T) {
 
 // A handover takes up to a poll interval, which would add up behind an ordered key.
 func TestHealthyProcessesKeepTheirRetries(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, failures := range []int{1, 2} {
 		finish := func(processes int) (took time.Duration) {

@@ -135,6 +135,7 @@ func TestPauseBecomesHold(t *testing.T) {
 
 // A key is held although others succeed in between. If it never works again, its events become dead letters.
 func TestKeyThatIsGone(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withConfig(t, 1, rheo.GroupConfig{MaxAttempts: 3}, func(b *testbed) {
 		b.timing.PollInterval = time.Minute
@@ -180,6 +181,7 @@ func TestOutageWithFewKeys(t *testing.T) {
 
 // Neither the tries nor the end of a pause or a hold make an event due for which the handler has asked for a delay.
 func TestAskedDelayIsKept(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for name, bad := range map[string]func(int) rheo.Event{"pause": func(int) rheo.Event { return rheo.Event{} }, "hold": withKeys("down", 1)} {
 		withGroup(t, func(b *testbed) {

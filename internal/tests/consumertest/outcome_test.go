@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -205,6 +206,7 @@ func TestRetryDelays(t *testing.T) {
 
 // With the defaults, an event that always fails is retried for about 13 hours.
 func TestDefaultRetries(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		b.timing.PollInterval = 24 * time.Hour

@@ -43,7 +43,7 @@ func TestOutages(t *testing.T) {
 		for _, outage := range []time.Duration{15 * time.Second, 10 * time.Minute, 6 * time.Hour} {
 			t.Run(fmt.Sprintf("%s/%v", name, outage), func(t *testing.T) {
 				t.Parallel()
-				if outage > time.Hour && s.more { // thousands of events; the other scenes also last this long
+				if outage > time.Hour && (s.more || s.batches) { // the other scenes also last this long, with fewer calls
 					tier.Long(t)
 				}
 				withConfig(t, s.partitions, s.config, func(b *testbed) {
@@ -139,7 +139,7 @@ func TestManyBadEvents(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()
 	bad := tier.Size(30, 500)
-	for _, healthy := range []int{500, 0} {
+	for _, healthy := range tier.Size([]int{500}, []int{500, 0}) {
 		withGroup(t, func(b *testbed) {
 			b.append(numbered("bad", bad)...)
 			if healthy > 0 {

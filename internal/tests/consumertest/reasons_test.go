@@ -237,6 +237,7 @@ var reasonCases = []reasonCase{
 }
 
 func TestFetchLoopExplainsItself(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, test := range reasonCases {
 		t.Run(test.message+" because "+string(test.reason), func(t *testing.T) {
