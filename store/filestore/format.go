@@ -26,8 +26,8 @@ const (
 	formatFile = "FORMAT"
 	formatText = "rheo embedded store, format %d\n" // "embedded" is this package's former name
 	// formatVersion covers all files in the directory. Format 1 predates Rheo 0.1.0, and format 2 did not support
-	// deletion; see upgrade.go. A change that only adds buckets or JSON fields needs no new version, because there is
-	// nothing to convert.
+	// deletion; see upgrade.go. Increase the version with every change that older programs could misread, so that they
+	// refuse the directory.
 	formatVersion = 3
 )
 

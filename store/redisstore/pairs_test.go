@@ -18,7 +18,7 @@ import (
 func TestPairs(t *testing.T) {
 	t.Parallel()
 	cutter := new(cutoff.Cutter)
-	config := cutoff.PairConfig{Stopper: cutter, Clock: new(cutoff.Clock), HasManyStops: true}
+	config := cutoff.PairConfig{Stopper: cutter, Clock: new(cutoff.Clock)}
 	url := testservers.OwnRedis(t).URL()
 	stopped, err := redis.ParseURL(url)
 	if err != nil {
