@@ -20,6 +20,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/casesample"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/filestore"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -39,13 +40,14 @@ func TestConformanceThroughSocket(t *testing.T) {
 		t.Helper()
 		return toolStore{filestore.Join(dir, nil), openStore(t, dir, clock.(*storetest.Clock))}
 	}
+	sample := casesample.New(storetest.Cases(), 3)
 	storetest.Run(t, storetest.Config{
 		Scale:            0.1,
 		UnlimitedWaiting: tier.IsLong(),
 		Timeout:          10 * time.Minute, // with the race detector, encoding large events takes half a minute of CPU
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
-			tier.SampleLedgerCases(t, "socket")
+			sample.LimitLedger(t)
 			return open(t, makeShortDir(t), clock)
 		},
 		Reopen: func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store {

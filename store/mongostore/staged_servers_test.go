@@ -226,7 +226,7 @@ func stepUp(t *testing.T, member *testservers.MongoServer) bool {
 // The staged events live on one shard, and the orders and part of the log on another. A commit is confirmed before the
 // shards have applied it, as is the default in early 5.0 releases.
 func TestStagingKeepsOrderOnShards(t *testing.T) {
-	tier.Long(t) // TestAppendWaitsForCommitOnShards has the case that only shards can cause
+	tier.Repetition(t) // TestAppendWaitsForCommitOnShards has the case that only shards can cause
 	t.Parallel()
 	router, shards := testservers.OwnMongoShards(t, 1, 1)
 	for _, shard := range shards {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/casesample"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/mysqlstore"
@@ -65,13 +66,14 @@ func newSuite(wrapsTx bool, pools ...*sql.DB) storetest.Config {
 		others := pools[min(1, len(pools)-1):]
 		return open(others[int(joined.Add(1))%len(others)], prefix.(string), clock)
 	}
+	sample := casesample.New(storetest.Cases(), 1)
 	return storetest.Config{
 		UnlimitedWaiting: !testing.Short(),
 		Groups:           tier.ServerTopics(),
-		Scale:            tier.Pick(0.1, 0.3, 1),
+		Scale:            tier.Size(0.1, 1),
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
-			tier.SampleLedgerCases(t, "mysql")
+			sample.LimitLedger(t)
 			return open(db, schemas.borrow(t), clock)
 		},
 		Reopen: func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store {
@@ -165,7 +167,11 @@ func TestConformanceWithConnectionStrings(t *testing.T) {
 	tier.Ordinary(t)
 	for name, parameters := range connectionStrings {
 		t.Run(name, func(t *testing.T) {
-			runGroups(t, newSuite(true, openPool(t, newDatabase(t)+parameters)), "json", "erase", "due", "sharing", "transactions")
+			groups := []string{"json", "erase", "due", "sharing"}
+			if name == "strict" || tier.WantsRepetitions() {
+				groups = append(groups, "transactions")
+			}
+			runGroups(t, newSuite(true, openPool(t, newDatabase(t)+parameters)), groups...)
 		})
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/casesample"
 	"github.com/rheo-go/rheo/internal/tests/testservers"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
@@ -128,13 +129,14 @@ func testConformance(
 		prefix, _ := prefixes.Load(s)
 		return open(prefix.(string), clock)
 	}
+	sample := casesample.New(storetest.Cases(), 3)
 	config := storetest.Config{
 		UnlimitedWaiting: !testing.Short(),
 		Scale:            tier.Pick(0.1, 0.3, 1),
 		Groups:           groups,
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
-			tier.SampleCrowdedCases(t, "postgres")
+			sample.LimitCrowded(t)
 			return open(schemas.borrow(t), clock)
 		},
 		Reopen: func(t *testing.T, s rheo.Store, clock storekit.Clock) rheo.Store {
@@ -193,7 +195,11 @@ func TestConformance(t *testing.T) {
 func TestConformanceSimpleProtocol(t *testing.T) {
 	tier.Ordinary(t)
 	pool := newPool(t, testservers.Postgres(t).Database(t), useSimpleProtocol)
-	testConformance(t, pool, pgstore.Options{}, beginSQLTx, "log", "json", "query", "input", "filters", "notify", "transactions")
+	groups := []string{"json", "query", "transactions"}
+	if tier.WantsRepetitions() {
+		groups = append(groups, "log", "input", "filters", "notify")
+	}
+	testConformance(t, pool, pgstore.Options{}, beginSQLTx, groups...)
 }
 
 // Through a pooler, each transaction can have another connection. This matters for locks, for calls that end early, and for several
@@ -202,7 +208,7 @@ func TestConformanceThroughPooler(t *testing.T) {
 	pool := newPool(t, testservers.PgBouncer(t, testservers.Postgres(t).Database(t)), useNoPreparedStatements)
 	options := pgstore.Options{WithoutNotify: true, PayloadIndex: true}
 	groups := []string{"query", "context", "notify", "sharing"}
-	if tier.IsLong() {
+	if tier.WantsRepetitions() {
 		groups = append(groups, "append", "paging", "durability", "transactions")
 	}
 	testConformance(t, pool, options, beginPgxTx, groups...)

@@ -15,6 +15,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/await"
 	"github.com/rheo-go/rheo/internal/tests/cutoff"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/pgstore"
 )
 
@@ -26,6 +27,7 @@ const (
 
 // A stop is a round trip.
 func TestPairs(t *testing.T) {
+	tier.Repetition(t) // TestPairsAtLocks tries the same pairs
 	t.Parallel()
 	cutter := new(cutoff.Cutter)
 	config := newPairConfig(t, newDatabase(t, pgstore.Options{}), cutter)

@@ -57,6 +57,7 @@ var layers = map[string]layer{
 	"internal/sqlschema":         kit, // likewise
 
 	"internal/tests/simulation": harness,
+	"internal/tests/casesample": harness,
 	"internal/tests/tier":       marks,
 	"internal/tests/await":      marks,
 	"internal/testhook":         hooks,

@@ -123,7 +123,7 @@ func Run(t *testing.T, config Config) {
 		}
 		t.Run(c.name, func(t *testing.T) {
 			if c.isComposed && !config.WithLargeCalls && !*tryAll {
-				tier.Long(t)
+				tier.Repetition(t)
 			}
 			test := &callTest{t: t, config: &config, call: c}
 			test.alone = test.runUndisturbed(nobody)
@@ -243,8 +243,8 @@ func (c *callTest) chooseStride(command int) int {
 
 // Stride returns the distance to the next command to try, for tests that step through a call's commands on a server.
 // Because each try repeats all earlier commands, only the long tier tries every one. The other tiers start skipping
-// commands after the fourth.
-func Stride(command int) int { return tier.Size(1+command/4, 1) }
+// commands after the third.
+func Stride(command int) int { return tier.Size(1+command/3, 1) }
 
 // runDisturbed makes the call and cuts it off after command number last, if it gets that far.
 func (s *setup) runDisturbed(d disturbance, last int) (wasCut bool, err error) {

@@ -49,7 +49,7 @@ func RunFaults(t *testing.T, faults FaultConfig) {
 				undisturbed = append(s.describe(), s.results...)
 			}
 			for i, fault := range faults.Faults {
-				strikesOnce := i > 0 && !tier.IsLong()
+				strikesOnce := i > 0 && !tier.WantsRepetitions()
 				for command := 1; !t.Failed(); command += Stride(command) {
 					if !newSetup(t, config, c).tryFault(fault, command, undisturbed) || strikesOnce {
 						break

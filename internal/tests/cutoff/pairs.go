@@ -93,8 +93,8 @@ func RunPairs(t *testing.T, config PairConfig) {
 		pairs = samplePairs(t, pairs)
 	}
 	stride := 1
-	if config.HasManyStops && !*tryAll {
-		stride = tier.Size(3, 1)
+	if config.HasManyStops && !*tryAll && *sampleSize == 0 && !tier.WantsRepetitions() {
+		stride = 3
 	}
 	trials := 0
 	for _, p := range pairs {

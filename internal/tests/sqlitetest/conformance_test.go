@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/casesample"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/sqlitestore"
 	"github.com/rheo-go/rheo/store/storekit"
@@ -53,13 +54,14 @@ func conformance(s setting) storetest.Config {
 		d, _ := databases.Load(store)
 		return d.(database)
 	}
+	sample := casesample.New(storetest.Cases(), 2)
 	return storetest.Config{
 		UnlimitedWaiting: !testing.Short(),
 		Groups:           tier.Topics(),
-		Scale:            tier.Pick(0.1, 1, 1),
+		Scale:            tier.Size(0.1, 1),
 		Open: func(t *testing.T, clock storekit.Clock) rheo.Store {
 			t.Helper()
-			tier.SampleLedgerCases(t, "sqlite")
+			sample.LimitLedger(t)
 			path := newPath(t)
 			return open(t, database{path, s.open(t, path)}, clock)
 		},

@@ -33,6 +33,20 @@ func Long(tb testing.TB) {
 	}
 }
 
+// WantsRepetitions reports whether this run includes the repetitions in a store's tests, such as shared rules that another
+// store also runs. The long tier does, and RHEO_TEST_REPETITIONS=1 adds them to the ordinary tier, at its sizes.
+func WantsRepetitions() bool {
+	return IsLong() || os.Getenv("RHEO_TEST_REPETITIONS") != "" && !testing.Short()
+}
+
+// Repetition skips the test unless [WantsRepetitions].
+func Repetition(tb testing.TB) {
+	tb.Helper()
+	if !WantsRepetitions() {
+		Long(tb)
+	}
+}
+
 // Size returns full in the long tier, and small otherwise. Use it for numbers of events and seeds.
 func Size[T any](small, full T) T {
 	if IsLong() {
