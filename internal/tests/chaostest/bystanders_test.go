@@ -86,9 +86,8 @@ func TestBystanders(t *testing.T) {
 				continue
 			}
 			t.Run(d.name, func(t *testing.T) {
-				// MySQL and MongoDB have SQLite's delivery rules. Their own part is what an open transaction locks.
-				hasLedger := name == mysqlStore || name == mongoStore
-				if hasLedger && !strings.HasPrefix(d.name, "a transaction hangs") {
+				// Outside the long tier, each disturbance strikes one store, and an open transaction strikes every store.
+				if name != d.stores[number%len(d.stores)] && !strings.HasPrefix(d.name, "a transaction hangs") {
 					tier.Long(t)
 				}
 				s := openShop(t, server, number, d.billing)

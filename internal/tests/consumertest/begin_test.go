@@ -61,6 +61,9 @@ func TestRefusedConnectionCostsNoAttempt(t *testing.T) {
 		} {
 			t.Run(outage.String()+"/"+name, func(t *testing.T) {
 				t.Parallel()
+				if outage > time.Minute && options != nil {
+					tier.Long(t)
+				}
 				withStore(t, plain, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {
 					server := &refusingDatabase{refusal: errConnectionRefused, upAt: time.Now().Add(outage)}
 					db := sql.OpenDB(server)

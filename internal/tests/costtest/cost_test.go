@@ -22,7 +22,10 @@ var sizesFlag = flag.String("sizes", "", "the sizes to begin with, and the only 
 
 // The stores run one after the other, because all of them have the same heap.
 func TestCostsStayFlat(t *testing.T) {
-	program := buildProgram(t)
+	var program string
+	if tier.IsLong() || *sizesFlag != "" {
+		program = buildProgram(t)
+	}
 	for _, store := range slices.Sorted(maps.Keys(databases)) {
 		t.Run(store, func(t *testing.T) {
 			if store == "postgresql" {
@@ -34,14 +37,14 @@ func TestCostsStayFlat(t *testing.T) {
 			if store == "postgresql" || store == "mysql" || store == "sqlite" {
 				t.Run("jobs", func(t *testing.T) {
 					if store == "mysql" {
-						tier.Long(t)
+						tier.Repetition(t)
 					}
 					checkJobs(t, newShop(t, store, program, map[size]int{partitions: 1, streams: 1, groups: 1}))
 				})
 			}
 			t.Run("sizes", func(t *testing.T) {
-				if store == "mongodb" && *sizesFlag == "" {
-					tier.Long(t)
+				if (store == "mysql" || store == "mongodb") && *sizesFlag == "" {
+					tier.Repetition(t)
 				}
 				checkStore(t, store, program)
 			})
@@ -117,8 +120,11 @@ func (c comparison) measureAll(s *shop) map[string]cost {
 		}
 	}
 	calls := libraryCalls()
-	if s.storeName == "mysql" || tier.IsLong() || *sizesFlag != "" {
+	switch {
+	case tier.IsLong() || *sizesFlag != "":
 		calls = allCalls()
+	case s.storeName == "sqlite":
+		calls = append(calls, pages()...)
 	}
 	for _, call := range calls {
 		measure(call.name, slack, func() cost { return call.measure(s) })

@@ -191,7 +191,7 @@ func TestRetryRunsAnyFinishedJob(t *testing.T) {
 }
 
 func TestRetryLeavesAJobWhoseTwinIsUnfinished(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		id := b.insertNew("alice")
 		b.drain(succeed)
 		b.insert(unique("alice"), time.Hour)
@@ -214,7 +214,7 @@ func TestInterruptedRetryDoesNotCountAsASuccess(t *testing.T) {
 }
 
 func TestCancelJobsThatHaveNoRow(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		ctx := t.Context()
 		b.append(Export.New("mail", ""))

@@ -69,7 +69,7 @@ func TestLastJobWaitsForItsBatch(t *testing.T) {
 }
 
 func TestOneDrainRunsEveryBatchThatFinishes(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		const batches = 210 // more than a page
 		m := b.openMailer()
 		must(b.t, m.txs.Run(b.t.Context(), func(tx *sql.Tx) (err error) {
@@ -127,7 +127,7 @@ func TestConsumerWithoutTheTablePublishesBatches(t *testing.T) {
 }
 
 func TestWaitingJobIsCancelledRetriedAndErased(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		ctx := t.Context()
 		m := b.openMailer()

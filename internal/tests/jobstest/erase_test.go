@@ -74,7 +74,7 @@ func TestEraseReachesEveryPage(t *testing.T) {
 }
 
 func TestEraseByTheIDOfAnEventThatIsGone(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		filter := rheo.Filter{IDs: []string{b.append(Export.New("secret", "secret"))[0].ID}}
 		b.drain(succeed)
 		b.eraseOnlyEvents(filter)
@@ -94,7 +94,7 @@ func TestEraseLeavesOtherStreamsAlone(t *testing.T) {
 
 // The handler returns before it has heard of the erasure.
 func TestNoOutcomeRefillsAnErasedRow(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		for _, result := range []error{nil, errors.New("secret"), rheo.Reject(errors.New("secret")), rheo.Release(0)} {
 			id := b.insertNew("secret")
 			must(b.t, b.deliver(b.fetch(), func(ctx context.Context, _ *rheo.Delivery, _ string) error {

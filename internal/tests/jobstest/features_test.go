@@ -116,7 +116,7 @@ func TestErase(t *testing.T) {
 }
 
 func TestEraseJobsWhoseEventsAreGone(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		byPayload := b.insert(rheo.Event{Type: "mail", Payload: rheo.JSON(map[string]string{"to": "secret"})}, 0)
 		byMetadata := b.insert(rheo.Event{Type: "mail", Metadata: map[string]string{"tenant": "secret"}}, 0)
@@ -134,7 +134,7 @@ func TestEraseJobsWhoseEventsAreGone(t *testing.T) {
 
 // The event has been fetched, but its handler starts only after the erasure, and must not give it a row.
 func TestEraseBeforeTheEventHasARow(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		id := b.append(Export.New("secret", "secret"))[0].ID
 		next := b.newHandler(b.app, rheo.Policy{})
 		results := make(chan error, 1)
@@ -223,7 +223,7 @@ func TestRetention(t *testing.T) {
 }
 
 func TestJobsWhoseEventsAreGone(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		ctx := t.Context()
 		skipped := b.insertNew("skipped")

@@ -16,7 +16,7 @@ import (
 )
 
 func TestJobsThatShareAKeyAllRun(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		q := b.newQueue("invoices", "workers", nil, &rheo.GroupConfig{Ordering: rheo.OrderingKey}, nil)
 		for i := range 20 {
 			q.insert(Export.New(fmt.Sprint("customer-", i%5), ""), 0)
@@ -85,7 +85,7 @@ func TestKeysAndIDsCompareExactly(t *testing.T) {
 }
 
 func TestEventsOwnID(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		event := Export.New("order-1", "")
 		event.ID = "invoice/order-1"
@@ -104,7 +104,7 @@ func TestEventsOwnID(t *testing.T) {
 
 // Rheo compares IDs within a partition, and each group gets every event.
 func TestSameIDInOtherPartitionsAndGroups(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		var runs atomic.Int64
 		for _, group := range []string{"mail", "audit"} {
 			q := b.newQueue("welcomes", group, &rheo.StreamConfig{Partitions: 2}, nil, nil)

@@ -311,7 +311,7 @@ func TestHandlerThatNeverReturns(t *testing.T) {
 }
 
 func TestRedrive(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		b.startWorker(rheo.Policy{MaxAttempts: 1}, nil)
 		failed := b.insertNew("alice")
@@ -355,7 +355,7 @@ func TestOperatorGivesUp(t *testing.T) {
 
 // A replay takes the lease from the first handler, which ignores that and ends during the second run.
 func TestHandlerThatHasLostItsLease(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		for _, staleResult := range []error{nil, rheo.Reject(errBusy), rheo.Release(0)} {
 			stopFirst := b.startWorker(rheo.Policy{}, &rheo.ConsumerOptions{Concurrency: 1, StopTimeout: patience})
@@ -418,7 +418,7 @@ func TestReplayRepeatsNoFinishedJob(t *testing.T) {
 }
 
 func TestEventWithoutARow(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		b.startWorker(rheo.Policy{}, nil)
 		c := b.nextCall(b.append(unique("nightly"))[0].ID)

@@ -348,7 +348,7 @@ func TestManyJobsAreAllOrNothing(t *testing.T) {
 
 // No consumer is running, so the events have yet to reach the log.
 func TestManyJobsCanBeCancelledAtOnce(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		q := b.openBulkQueue()
 		kept := requestOrdinary(3, time.Time{})

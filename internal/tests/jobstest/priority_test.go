@@ -251,7 +251,7 @@ func TestUniquenessCoversAllClasses(t *testing.T) {
 }
 
 func TestFindingAndErasingCoverAllClasses(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		ctx := t.Context()
 		m := b.openMailer(jobs.High, jobs.Low)

@@ -167,7 +167,7 @@ func TestCrash(t *testing.T) {
 }
 
 func TestCrashAfterTheTransaction(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		id := b.insertNew("alice")
 		p := b.startProcess("commits")

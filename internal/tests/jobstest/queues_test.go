@@ -38,7 +38,7 @@ func TestOtherGroupLeavesAnInsertedJobAlone(t *testing.T) {
 }
 
 func TestEventWithTheIDOfAWaitingJobGetsItsOwnRow(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		q := b.newQueue("two", "workers", &rheo.StreamConfig{Partitions: 2}, nil, nil)
 		for partition, w := range []work{retryLater, succeed} {
 			_, err := q.Stream().AppendTo(b.t.Context(), partition, rheo.Event{ID: "two/welcome", Type: Export.Name(), Payload: rheo.JSON("")})

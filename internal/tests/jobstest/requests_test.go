@@ -69,7 +69,7 @@ func TestNewJobWaitsForItsCancelledTwin(t *testing.T) {
 }
 
 func TestCancellingTheScheduledEventCancelsTheJob(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		ctx := t.Context()
 		txs := rheo.NewTransactor(b.db, b.db.BeginTx, nil)
@@ -164,7 +164,7 @@ func TestLateSuccessReplacesTheVerdict(t *testing.T) {
 }
 
 func TestRepairedJobIsQueuedAtOnce(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		ctx := t.Context()
 		for name, repair := range map[string]func(id string) error{
@@ -269,7 +269,7 @@ func TestRefusedResultIsLeftOut(t *testing.T) {
 }
 
 func TestOutageCostsNoResult(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		worker, logged := b.openLoggingApp(b.url)
 		b.run(worker, b.newHandler(worker, rheo.Policy{}), nil)
 		id := b.insertNew("alice")

@@ -132,7 +132,7 @@ func (b *testbed) tryEverything() {
 }
 
 func TestPoolOfOneConnection(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		db, err := openDB(b.url, "")
 		must(b.t, err)
 		db.SetMaxOpenConns(1)

@@ -130,7 +130,7 @@ func TestCancelledJobsDoNotStartWithOthers(t *testing.T) {
 }
 
 func TestSuccessIsSavedWhateverTheTransactionDid(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		t := b.t
 		txs := rheo.NewTransactor(b.db, b.db.BeginTx, nil)
 		table, err := jobs.New(t.Context(), b.group, txs, nil)

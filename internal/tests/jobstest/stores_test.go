@@ -211,7 +211,7 @@ func TestDuplicateDoesNotLockItsRunningTwin(t *testing.T) {
 }
 
 func TestJobInsertsItsOwnSuccessor(t *testing.T) {
-	onEachDatabase(t, func(b *testbed) {
+	onAnyDatabase(t, func(b *testbed) {
 		txs := rheo.NewTransactor(b.db, b.db.BeginTx, nil)
 		table, err := jobs.New(b.t.Context(), b.group, txs, nil)
 		must(b.t, err)

@@ -51,7 +51,7 @@ func (p program) listTroubles(kind databaseKind, wantsAll bool) (listed []troubl
 	start := int(crc32.ChecksumIEEE([]byte(p.name)) % 1000)
 	for i, trouble := range troubles {
 		isSampled := trouble.name == "none" || (start/len(kinds)+i)%2 == 0
-		if isSampled && kinds[(start+i)%len(kinds)] == kind {
+		if isSampled && kinds[(start+(i+1)/2)%len(kinds)] == kind {
 			listed = append(listed, trouble)
 		}
 	}

@@ -16,13 +16,13 @@ import (
 // TestIncidents checks that each incident fires its alert with its cause and no other, and that a healthy group has no finding in any scrape.
 func TestIncidents(t *testing.T) {
 	t.Parallel()
-	tried := make(map[string]bool) // by alert and cause
+	tried := make(map[string]bool) // by alert
 	for _, incident := range incidents.All() {
-		isRepeat := tried[incident.Alert+incident.Cause]
-		tried[incident.Alert+incident.Cause] = true
+		isRepeat := tried[incident.Alert]
+		tried[incident.Alert] = true
 		t.Run(incident.Name, func(t *testing.T) {
 			t.Parallel()
-			if isRepeat { // the command's TestIncidents checks that it has this cause
+			if isRepeat { // the command's TestIncidents checks the cause of every incident
 				tier.Long(t)
 			}
 			var m *monitor

@@ -62,7 +62,7 @@ func TestSpecialModesEnd(t *testing.T) {
 
 func TestHealthyProcessDoesNoHarm(t *testing.T) {
 	tier.Ordinary(t)
-	forSeeds(t, tier.Size(15, 150), func(t *testing.T, seed uint64) {
+	forSeeds(t, tier.Size(9, 150), func(t *testing.T, seed uint64) {
 		t.Helper()
 		incident := simulation.GenerateFlaky(seed)
 		before := simulation.MeasureBacklog(t, incident)

@@ -70,13 +70,14 @@ var newStores = map[string]func(*testing.T) string{
 	"sqlite": func(t *testing.T) string { t.Helper(); return "sqlite:" + filepath.Join(t.TempDir(), "store.db") },
 }
 
-// onEach runs a test with a new store of each kind. The shell has the test as s.t. Every command has to connect anew,
-// which costs most on PostgreSQL, so that store is left to the long tier.
+// onEach runs a test with a new store of each kind. The shell has the test as s.t. The commands are the same for every
+// store, so the servers are left to the long tier.
 func onEach(t *testing.T, test func(s *shellOf)) {
 	t.Helper()
 	kinds := maps.Clone(newStores)
 	if !tier.IsLong() {
 		delete(kinds, "postgres")
+		delete(kinds, "redis")
 	}
 	onStores(t, kinds, test)
 }

@@ -25,14 +25,14 @@ func TestReleasedDataAfterThePrintedScript(t *testing.T) {
 		t.Skip("the new release's data is still being written")
 	}
 	t.Parallel()
-	// The oldest release's script has every migration, and the scripts of the later ones are shorter versions of it.
-	samples := []string{"7a41985", "4bdfb174"}
+	// The oldest release's script has every migration, so the long tier has those between it and the recent ones.
+	between := []string{"ecb0676", "29a07a42", "8ec93c85", "c76ed826", "4f3a7ce7", "e1662815", "daf73c01"}
 	for _, name := range []string{"postgres", "mysql", "sqlite", "mongo"} {
 		for _, dir := range value(filepath.Glob("testdata/released/*/" + name))(t) {
 			release := filepath.Base(filepath.Dir(dir))
 			t.Run(release+"/"+name, func(t *testing.T) {
 				t.Parallel()
-				if !slices.Contains(samples, release) {
+				if slices.Contains(between, release) {
 					tier.Long(t)
 				}
 				d := dumpedStores[name](t)
