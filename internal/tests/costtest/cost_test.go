@@ -22,10 +22,7 @@ var sizesFlag = flag.String("sizes", "", "the sizes to begin with, and the only 
 
 // The stores run one after the other, because all of them have the same heap.
 func TestCostsStayFlat(t *testing.T) {
-	var program string
-	if tier.IsLong() || *sizesFlag != "" {
-		program = buildProgram(t)
-	}
+	program := buildProgram(t)
 	for _, store := range slices.Sorted(maps.Keys(databases)) {
 		t.Run(store, func(t *testing.T) {
 			if store == "postgresql" {

@@ -4,8 +4,9 @@
 // The test fills each store with a little of everything and measures each call. It then grows one dimension tenfold,
 // such as the number of dead letters, and measures again. It counts round trips, rows, bytes and heap, never time.
 //
-// To save time, the ordinary tier measures no commands, and doesn't grow the stores on MySQL and MongoDB. It measures
-// pages only on SQLite, and large events only on Redis and SQLite. The long tier measures everything on every store.
+// To save time, the ordinary tier grows neither MySQL's nor MongoDB's store, and leaves the commands out of the
+// comparison. It measures pages only on SQLite, and large events only on Redis and SQLite. The long tier measures
+// everything on every store.
 //
 // On PostgreSQL, the test also combines a group's states, such as retries or a slow handler, with an old snapshot. It
 // tries three combinations, or all 96 in the long tier.
