@@ -178,3 +178,12 @@ func TestMigrationNeedsNoSchemaPrivileges(t *testing.T) {
 	newProcess(t, strings.Replace(dsn, "root", user, 1)+"?sql_safe_updates=1", nil)
 	checkEqual(t, "positive versions", queryValue[int](t, p.db, "SELECT COUNT(*) FROM rheo_ledgers WHERE version > 0"), 0)
 }
+
+// Earlier releases stored positive versions, and an upgraded database has a constraint that requires negative ones.
+func TestWriteMakesAVersionNegative(t *testing.T) {
+	p := newProcess(t, newDatabase(t), nil)
+	execSQL(t, p.db, "UPDATE rheo_ledgers SET version = ABS(version)")
+	p.appendTo(0, 1)
+	p.fetchLeases(2)
+	checkEqual(t, "positive versions", queryValue[int](t, p.db, "SELECT COUNT(*) FROM rheo_ledgers WHERE version > 0"), 0)
+}
