@@ -31,10 +31,10 @@ func TestReleasedDataAfterThePrintedScript(t *testing.T) {
 		for _, dir := range value(filepath.Glob("testdata/released/*/" + name))(t) {
 			release := filepath.Base(filepath.Dir(dir))
 			t.Run(release+"/"+name, func(t *testing.T) {
-				t.Parallel()
 				if slices.Contains(between, release) {
 					tier.Long(t)
 				}
+				t.Parallel()
 				d := dumpedStores[name](t)
 				d.restore(dir)
 				d.runPrinted(&shellOf{t: t, store: d.url})
