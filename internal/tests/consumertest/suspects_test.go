@@ -221,6 +221,7 @@ func TestSlowSuspect(t *testing.T) {
 		if n := len(seen.events()); n != 21 {
 			t.Errorf("%d events were handled after a minute", n)
 		}
+		b.pass(10 * time.Second) // until the lease has been renewed again
 		for _, c := range b.store.Calls(faultstore.Renew) {
 			if after := c.At.Sub(seen.start); after != time.Minute && c.Leases[0].Alone != (after < time.Minute) {
 				t.Errorf("after %v: renewed with Alone %v", after, c.Leases[0].Alone)
