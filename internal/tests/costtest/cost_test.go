@@ -34,14 +34,14 @@ func TestCostsStayFlat(t *testing.T) {
 			if store == "postgresql" || store == "mysql" || store == "sqlite" {
 				t.Run("jobs", func(t *testing.T) {
 					if store == "mysql" {
-						tier.Repetition(t)
+						tier.Long(t)
 					}
 					checkJobs(t, newShop(t, store, program, map[size]int{partitions: 1, streams: 1, groups: 1}))
 				})
 			}
 			t.Run("sizes", func(t *testing.T) {
 				if (store == "mysql" || store == "mongodb") && *sizesFlag == "" {
-					tier.Repetition(t)
+					tier.Long(t)
 				}
 				checkStore(t, store, program)
 			})
