@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -37,9 +39,9 @@ import (
 // lease expires, after about 15s.
 //
 // AckTx can return these errors:
-//   - [ErrStaleLease]: one of the events was taken over by another consumer or was given up, or an earlier event with
-//     the same key must be handled again. Roll back and return the error. On PostgreSQL, the lease can also be lost
-//     after AckTx returns, in which case the commit fails.
+//   - [ErrStaleLease]: one of the events was taken over by another consumer or was given up, or an earlier event of
+//     its key or ordered partition is not finished yet. Roll back and return the error. On PostgreSQL, the lease can also
+//     be lost after AckTx returns, in which case the commit fails.
 //   - [ErrInvalid]: a delivery did not come from a consumer or receiver, or the deliveries belong to different
 //     groups.
 //   - [ErrUnsupported]: the store does not support transactions, or tx belongs to a different kind of database. Use
@@ -58,7 +60,7 @@ func ackTx(ctx context.Context, tx Tx, deliveries []*Delivery) error {
 	if len(deliveries) > store.MaxBatch {
 		return invalidf("batch", "has %d events, the limit is %d", len(deliveries), store.MaxBatch)
 	}
-	settlements := make([]store.Settlement, len(deliveries))
+	leases := make([]*lease.Lease, len(deliveries))
 	for i, d := range deliveries {
 		if d == nil || d.held == nil {
 			return invalidf("delivery", "%d of %d has no lease; pass a delivery that came from your handler or Receive", i+1, len(deliveries))
@@ -70,20 +72,27 @@ func ackTx(ctx context.Context, tx Tx, deliveries []*Delivery) error {
 		if err := d.held.GivenUpError(); err != nil {
 			return err
 		}
-		settlements[i] = store.Settlement{Lease: d.held.Token, Outcome: store.Acknowledge, After: d.held.CommitsAfter()}
+		leases[i] = d.held
 	}
-	if inbox, ok := tx.(inboxTx); ok {
-		return noteInInbox(ctx, inbox, deliveries)
+	inbox, isInbox := tx.(inboxTx)
+	earlier, err := consumer.CheckTurn(ctx, leases, isInbox)
+	if err != nil {
+		return err
+	}
+	if isInbox {
+		return noteInInbox(ctx, inbox, leases, earlier)
 	}
 	g := groupOf(consumer.RunOf(deliveries[0].held))
 	bound, err := g.stream.client.bindTx(ctx, tx)
 	if err != nil {
 		return err
 	}
-	for _, d := range deliveries {
-		if !d.held.BeginAckTx() {
+	settlements := make([]store.Settlement, len(leases))
+	for i, l := range leases {
+		if !l.BeginAckTx() {
 			return errNoLease
 		}
+		settlements[i] = store.Settlement{Lease: l.Token, Outcome: store.Acknowledge, After: l.CommitsAfter()}
 	}
 	errs, err := bound.Settle(ctx, store.SettleRequest{Stream: g.stream.name, Group: g.name, Settlements: settlements})
 	if err != nil {
@@ -110,22 +119,31 @@ var errTwice = errors.New("the event was recorded twice in one handler call; rol
 
 // noteInInbox records the events in the inbox. If any of them was handled before, it returns an error so that the whole
 // transaction rolls back. The duplicate is then acknowledged, and the rest of its batch is redelivered immediately.
-func noteInInbox(ctx context.Context, tx inboxTx, deliveries []*Delivery) error {
-	events := make([]observe.Event, len(deliveries))
-	for i, d := range deliveries {
-		events[i] = d.held.Event
+//
+// The earlier events have been recorded by transactions whose outcome is unknown. Recording them again finds out, without
+// another round trip.
+func noteInInbox(ctx context.Context, tx inboxTx, leases, earlier []*lease.Lease) error {
+	var events []observe.Event
+	for _, l := range slices.Concat(earlier, leases) {
+		events = append(events, l.Event)
 	}
-	g := groupOf(consumer.RunOf(deliveries[0].held))
+	g := groupOf(consumer.RunOf(leases[0]))
 	isRepeated, err := tx.NoteEvents(ctx, g.stream.name, g.name, events)
 	if err != nil {
 		return err
 	}
-	for i, d := range deliveries {
+	for i, l := range earlier {
+		if !isRepeated[i] {
+			return consumer.RefuseEarly(ctx, leases, l)
+		}
+	}
+	isRepeated = isRepeated[len(earlier):]
+	for i, l := range leases {
 		switch {
-		case !d.held.NoteInbox(isRepeated[i]):
+		case !l.NoteInbox(isRepeated[i]):
 			err = errTwice
 		case isRepeated[i]:
-			consumer.RunOf(d.held).LogRepeat(ctx, d.held)
+			consumer.RunOf(l).LogRepeat(ctx, l)
 			err = cmp.Or(err, error(&consumer.OutcomeError{Kind: store.Release, Cause: consumer.ErrRepeated}))
 		}
 	}

@@ -48,7 +48,7 @@ func (r *Consumer) handleInOrder(w *worker, leases []*lease.Lease) {
 // mayBegin is the last check before a handler starts. While the event was queued, an event ordered before it may have
 // failed, a circuit may have opened, or its permit may have expired.
 func (r *Consumer) mayBegin(ctx context.Context, l *lease.Lease) bool {
-	return !l.IsBlocked() && !r.breaker.MustWait(l) && r.limits.MayBegin(ctx, l)
+	return r.awaitEarlier(ctx, l) && !l.IsBlocked() && !r.breaker.MustWait(l) && r.limits.MayBegin(ctx, l)
 }
 
 // handleEvent calls the handler. It returns false if the lease was lost or released before the handler returned.
@@ -133,7 +133,7 @@ func IsExcused(ctx context.Context, err error, l *lease.Lease, isStopping bool) 
 		return false
 	}
 	isLostInTx := errors.Is(err, errkind.ErrStaleLease) && l.HasBegunTx() // AckTx can find out before the context is cancelled
-	return isLostInTx || l.IsDecided() || l.IsRepeated() || l.GivenUpError() != nil
+	return isLostInTx || l.IsEarly() || l.IsDecided() || l.IsRepeated() || l.GivenUpError() != nil
 }
 
 // observeHandler runs call between the observer's Start and End. Call must set the outcome of each event whose lease it

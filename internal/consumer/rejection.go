@@ -15,9 +15,9 @@ import (
 //
 // A failed last attempt needs no such rule. It is submitted as a retry, which releases the later events anyway.
 
-// maxRejectionWait is how long a worker waits for a rejection to be stored. After that, it releases the later events
-// and moves on to other keys.
-const maxRejectionWait = time.Second
+// maxSettlementWait is how long a worker waits for an earlier event's settlement to be stored. After that, it releases
+// the later events and moves on to other keys.
+const maxSettlementWait = time.Second
 
 // isRejectionBeforeOthers reports whether s rejects an event that has unstarted events ordered behind it.
 func isRejectionBeforeOthers(s lease.Settlement) bool {
@@ -36,7 +36,7 @@ func (r *Consumer) submitInOrder(ctx context.Context, batch ...lease.Settlement)
 		batch[i].Index = i
 	}
 	r.submit(batch...)
-	ctx, cancel := context.WithTimeout(ctx, maxRejectionWait)
+	ctx, cancel := context.WithTimeout(ctx, maxSettlementWait)
 	defer cancel()
 	_, _ = call.Wait(ctx) // the leases record what the store confirmed
 	for _, s := range batch {

@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"context"
 	"errors"
 
 	"github.com/rheo-go/rheo"
@@ -58,4 +59,45 @@ func transactionWaitsForEarlier(s *subject) {
 		again = append(again, fetched...)
 	}
 	equalList(s, "sequences that come again", sequencesOf(again), []int64{1, 2, 3})
+}
+
+func transactionWaitsForCaller(s *subject) {
+	s.createKeyed("aaa")
+	receiver, d := s.receiveAll(3)
+	s.noError(receiver.Settle(s.Context(), nil, d[1]))
+	tx := s.beginTx()
+	s.checkEarly("AckTx", rheo.AckTx(s.Context(), tx.Tx, d[2]))
+	s.noError(tx.Rollback())
+	s.noError(receiver.Settle(s.Context(), nil, d[0]))
+	s.commitAckTx(d[2:])
+	s.noError(receiver.Settle(s.Context(), nil, d[2]))
+	s.checkFinished("g")
+}
+
+// Every second event is handled in a transaction. If the process died after a commit, nothing before that event may be
+// left to redeliver.
+func transactionFollowsOrdinaryHandler(s *subject) {
+	s.noError(s.beginTx().Rollback()) // skips the case on its own goroutine if the store has no transactions
+	s.createKeyed("aaaaaaaa")
+	var committed []int64
+	s.drainWith(rheo.NewConsumer(s.groupToDrain(), func(ctx context.Context, d *rheo.Delivery) error {
+		if d.Sequence%2 == 1 {
+			return nil
+		}
+		tx := s.beginTx()
+		if err := rheo.AckTx(ctx, tx.Tx, d); err != nil {
+			return errors.Join(err, tx.Rollback())
+		}
+		if err := tx.Commit(); err != nil {
+			return err
+		}
+		committed = append(committed, d.Sequence)
+		info, err := s.stream.Group("g").Info(ctx)
+		if err != nil || info.Partitions[0].Frontier < d.Sequence-1 {
+			s.Errorf("after the commit of event %d, the group has %+v, %v", d.Sequence, info.Partitions, err)
+		}
+		return nil
+	}, &rheo.ConsumerOptions{Concurrency: 1}))
+	equalList(s, "commits", committed, []int64{2, 4, 6, 8})
+	s.checkFinished("g")
 }

@@ -25,6 +25,8 @@ func transactionCases() []testCase {
 		{name: "AckTx acknowledges the events of a receiver", run: ackTxOfReceiver},
 		{name: "the events of a key are acknowledged one transaction after the other", run: transactionsFollowEachOther},
 		{name: "a transaction cannot acknowledge an event while the one before it is open", run: transactionWaitsForEarlier},
+		{name: "a transaction cannot acknowledge an event before its caller has settled the one before it", run: transactionWaitsForCaller},
+		{name: "a transaction does not commit ahead of an ordinary acknowledgement", run: transactionFollowsOrdinaryHandler},
 		{name: "one transaction can acknowledge an event and append another", run: ackAndAppendInTransaction},
 		{name: "a refused append does not spoil the transaction", run: refusedInTransaction},
 		{name: "a transaction works only with its own kind of store", run: transactionOfAnotherStore},

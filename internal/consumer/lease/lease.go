@@ -45,6 +45,8 @@ type Lease struct {
 
 	isProbe         atomic.Bool // see SetProbe
 	isIsolationOver atomic.Bool // see EndIsolation
+	isAwaited       atomic.Bool // see Manager.AwaitSettlement
+	isEarly         atomic.Bool // see SetEarly
 	isDuplicate     bool        // see Duplicate; never changes
 
 	state atomicEnum[state]

@@ -38,13 +38,14 @@ func (s *settler) linger(last SettledBatch) {
 }
 
 // isAwaited reports whether a queued settlement may be holding up other work. A caller waits for its result, other
-// processes for a release (TestReleaseEndsLingering), a key's next event for a rejection, and the whole process for a
-// suspect.
+// processes for a release (TestReleaseEndsLingering), a key's next event for a rejection or in AwaitSettlement, and the
+// whole process for a suspect.
 func (s *settler) isAwaited() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.ContainsFunc(s.waiting, func(item Settlement) bool {
 		outcome := item.Decision.Outcome
-		return item.Caller != nil || outcome == store.Release || outcome == store.Reject || item.Lease.Token.Alone
+		hasWaiter := item.Caller != nil || item.Lease.isAwaited.Load()
+		return hasWaiter || outcome == store.Release || outcome == store.Reject || item.Lease.Token.Alone
 	})
 }

@@ -3,7 +3,6 @@ package lease
 import (
 	"fmt"
 	"math"
-	"slices"
 	"sync"
 
 	"github.com/rheo-go/rheo/internal/errkind"
@@ -95,6 +94,9 @@ func (b *Batch) removeOne() (last bool) {
 	return last
 }
 
+// IsInBatch reports whether the event shares its order with others from its fetch.
+func (l *Lease) IsInBatch() bool { return l.batch != nil }
+
 // BlockLater blocks the events behind this one in its ordered batch.
 func (l *Lease) BlockLater() { l.batch.failAt(l.Event.Sequence) }
 
@@ -118,21 +120,6 @@ func (l *Lease) settlesAfter() int64 {
 	earlier := l.earlierLeases()
 	if n := len(earlier); n > 0 && earlier[n-1].wasToFinish() {
 		return earlier[n-1].Event.Sequence
-	}
-	return 0
-}
-
-// CommitsAfter is like settlesAfter, but for an acknowledgement in the user's transaction. A transaction doesn't wait
-// for the settler, so CommitsAfter skips events whose settlements aren't stored yet.
-func (l *Lease) CommitsAfter() int64 {
-	for _, earlier := range slices.Backward(l.earlierLeases()) {
-		switch {
-		case earlier.IsAckedTx(), earlier.IsFinished():
-			return earlier.Event.Sequence
-		case earlier.wasToFinish(): // not stored yet, so try the event before it
-		default:
-			return 0
-		}
 	}
 	return 0
 }

@@ -42,6 +42,9 @@ type Settlement struct {
 // named by item.after is ahead of this one in the queue.
 func markSubmitted(item *Settlement) {
 	item.after = item.Lease.settlesAfter()
+	if item.Decision.Outcome == store.Acknowledge {
+		item.Lease.noteSuccess()
+	}
 	if !item.Decision.ComesAgain() {
 		item.Lease.take(submitFinish) // lets the next event settle after this one
 	}

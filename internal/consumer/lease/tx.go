@@ -29,9 +29,10 @@ const (
 type inboxResult int32
 
 const (
-	inboxNone     inboxResult = iota
-	inboxAdded                // this delivery added the event, but may have rolled back
-	inboxRepeated             // an earlier delivery added it, so it is finished even if the handler fails
+	inboxNone      inboxResult = iota
+	inboxAdded                 // this delivery added the event, but may have rolled back
+	inboxCommitted             // this delivery added the event, and its handler has succeeded
+	inboxRepeated              // an earlier delivery added it, so it is finished even if the handler fails
 )
 
 // BeginAckTx notes that a transaction may acknowledge the event. It returns false if it is too late for a handler's
@@ -78,6 +79,22 @@ func (l *Lease) NoteInbox(wasInInbox bool) (ok bool) {
 
 // IsRepeated reports whether an earlier delivery added the event to the inbox.
 func (l *Lease) IsRepeated() bool { return l.inbox.load() == inboxRepeated }
+
+// IsAddedToInbox reports whether a transaction has added the event to the inbox, but may not have committed.
+func (l *Lease) IsAddedToInbox() bool { return l.inbox.load() == inboxAdded }
+
+// isInInbox reports whether the inbox is known to have the event, so that a redelivery would have no effect.
+func (l *Lease) isInInbox() bool { return l.inbox.load() >= inboxCommitted }
+
+// noteSuccess records that the handler has returned nil, which implies that its transaction has committed.
+func (l *Lease) noteSuccess() {
+	if !l.IsAddedToInbox() {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.inbox.store(max(l.inbox.load(), inboxCommitted))
+}
 
 // ListOpenTxs returns the transactions that Rheo has open for the handler to which ctx belongs.
 func ListOpenTxs(ctx context.Context) (txs []*dbpool.OpenTx) {

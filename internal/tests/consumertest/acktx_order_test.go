@@ -1,0 +1,248 @@
+package consumertest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
+	"github.com/rheo-go/rheo/store"
+)
+
+// mixedProgram handles some events in transactions, and the others with ordinary acknowledgements. At each commit, it
+// checks that a crash would redeliver no earlier event that could still take effect.
+type mixedProgram struct {
+	b        *testbed
+	ordering rheo.Ordering
+	hasInbox bool
+	events   []rheo.Event
+	usesTx   map[string]bool // by ID
+
+	mu       sync.Mutex
+	inbox    fakeInbox
+	commits  []string
+	failOnce map[string]bool // by ID; the event's transaction rolls back after AckTx
+	refusals int
+}
+
+// newMixedProgram appends random events. If isTyped, an event's type tells whether it is handled in a transaction.
+func newMixedProgram(b *testbed, random *rand.Rand, ordering rheo.Ordering, isTyped bool) *mixedProgram {
+	p := &mixedProgram{b: b, ordering: ordering, usesTx: make(map[string]bool), failOnce: make(map[string]bool)}
+	for _, id := range numbered("e", 40) {
+		e := rheo.Event{ID: id, Key: fmt.Sprint("key", random.IntN(4))}
+		p.usesTx[id] = random.IntN(2) == 0
+		if isTyped {
+			e.Type = fmt.Sprint("type-", p.usesTx[id])
+		}
+		p.events = append(p.events, e)
+	}
+	_, err := b.direct.Stream().Append(b.t.Context(), p.events...)
+	b.must(err)
+	return p
+}
+
+func (p *mixedProgram) handle(ctx context.Context, d *rheo.Delivery) error {
+	if !p.usesTx[d.ID] {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	inboxTx := &fakeInboxTx{inbox: &p.inbox}
+	storeTx := &fakeTx{}
+	var tx rheo.Tx = directTx{storeTx, p.b.inner}
+	if p.hasInbox {
+		tx = inboxTx
+	}
+	if err := rheo.AckTx(ctx, tx, d); err != nil {
+		p.refusals++
+		return err
+	}
+	if p.failOnce[d.ID] {
+		delete(p.failOnce, d.ID)
+		return errCommit
+	}
+	if err := storeTx.commit(); err != nil {
+		return err
+	}
+	inboxTx.commit()
+	p.commits = append(p.commits, d.ID)
+	p.checkEarlier(ctx, d)
+	return nil
+}
+
+// directTx is a transaction that the testbed's faults don't delay.
+type directTx struct {
+	tx    *fakeTx
+	store rheo.Store
+}
+
+func (t directTx) Bind(rheo.Store) (rheo.Store, error) { return t.tx.Bind(t.store) }
+
+func (p *mixedProgram) checkEarlier(ctx context.Context, d *rheo.Delivery) {
+	for pending, err := range p.b.direct.Pending(ctx) {
+		if err != nil {
+			p.b.t.Error(err)
+			return
+		}
+		sharesOrder := p.ordering == rheo.OrderingPartition || pending.Key == d.Key
+		if sharesOrder && pending.Sequence < d.Sequence && !slices.Contains(p.inbox.committed, pending.ID) {
+			p.b.t.Errorf("%s has committed while %s is unfinished", d.ID, pending.ID)
+		}
+	}
+}
+
+// handleEach goes on after a failure, and reports all results only at the end.
+func (p *mixedProgram) handleEach(ctx context.Context, batch []*rheo.Delivery) error {
+	results := make(rheo.BatchErrors, len(batch))
+	for i, d := range batch {
+		results[i] = p.handle(ctx, d)
+	}
+	return results
+}
+
+// handleUntilFailure fails the whole batch at the first error.
+func (p *mixedProgram) handleUntilFailure(ctx context.Context, batch []*rheo.Delivery) error {
+	for _, d := range batch {
+		if err := p.handle(ctx, d); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *mixedProgram) receiveAll(handle rheo.BatchHandler) {
+	ctx, cancel := context.WithTimeout(p.b.t.Context(), time.Hour)
+	defer cancel()
+	receiver := rheo.NewReceiver(p.b.group, nil)
+	defer receiver.Close()
+	for {
+		batch, err := receiver.Receive(ctx, 10)
+		if err != nil {
+			return
+		}
+		_ = receiver.Settle(ctx, handle(ctx, batch), batch...) // whatever isn't settled is redelivered
+	}
+}
+
+func (p *mixedProgram) runFor(run *running) {
+	p.b.pass(time.Hour)
+	run.stop()
+}
+
+func (p *mixedProgram) expectOneCommitEach() {
+	var want []string
+	for _, e := range p.events {
+		if p.usesTx[e.ID] {
+			want = append(want, e.ID)
+		}
+	}
+	expectEqual(p.b.t, "commits", sorted(p.commits), sorted(want))
+	expectEqual(p.b.t, "dead letters", p.b.deadLetters(), nil)
+	p.b.expectLag(0)
+}
+
+var waysToMix = map[string]func(p *mixedProgram){
+	"handler":                 func(p *mixedProgram) { p.runFor(p.b.start(p.handle, nil)) },
+	"batch, each event":       func(p *mixedProgram) { p.runFor(p.b.startBatches(p.handleEach, nil)) },
+	"batch, until failure":    func(p *mixedProgram) { p.runFor(p.b.startBatches(p.handleUntilFailure, nil)) },
+	"receiver, each event":    func(p *mixedProgram) { p.receiveAll(p.handleEach) },
+	"receiver, until failure": func(p *mixedProgram) { p.receiveAll(p.handleUntilFailure) },
+}
+
+// Without failures, the group has one attempt per event, so a refusal that counted would leave a dead letter.
+func TestNoTransactionCommitsAhead(t *testing.T) {
+	t.Parallel()
+	for way, play := range waysToMix {
+		for round := range tier.Size(uint64(12), 400) {
+			random := rand.New(rand.NewPCG(tier.Seed(t), round))
+			config := rheo.GroupConfig{Ordering: []rheo.Ordering{rheo.OrderingKey, rheo.OrderingPartition}[random.IntN(2)], MaxAttempts: 1}
+			hasFailures := random.IntN(2) == 0
+			if hasFailures {
+				config.MaxAttempts = 10
+			}
+			t.Run(fmt.Sprint(way, "/", round), func(t *testing.T) {
+				withConfig(t, 1, config, func(b *testbed) {
+					p := newMixedProgram(b, random, config.Ordering, random.IntN(2) == 0)
+					p.hasInbox = round%2 == 0
+					for range 3 {
+						p.failOnce[p.events[random.IntN(len(p.events))].ID] = hasFailures
+					}
+					delays := []time.Duration{time.Millisecond, 100 * time.Millisecond, 1500 * time.Millisecond}
+					b.store.Inject(faultstore.Delay(delays[random.IntN(len(delays))]), faultstore.Settle)
+					play(p)
+					p.expectOneCommitEach()
+				})
+			})
+		}
+	}
+}
+
+func TestHandlersOfDifferentTypesAreNeverRefused(t *testing.T) {
+	t.Parallel()
+	for _, ordering := range []rheo.Ordering{rheo.OrderingKey, rheo.OrderingPartition} {
+		withConfig(t, 1, rheo.GroupConfig{Ordering: ordering}, func(b *testbed) {
+			p := newMixedProgram(b, rand.New(rand.NewPCG(tier.Seed(t), 0)), ordering, true)
+			b.store.Inject(faultstore.Delay(10*time.Millisecond), faultstore.Settle)
+			p.runFor(b.start(p.handle, nil))
+			p.expectOneCommitEach()
+			if _, releases := b.countReleases(); p.refusals != 0 || releases != 0 {
+				b.t.Errorf("%s: %d refusals and %d releases", ordering, p.refusals, releases)
+			}
+		})
+	}
+}
+
+// The events of a key follow each other although the store accepts no ordinary acknowledgement.
+func TestHandlersOfOneKindDontWait(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []string{"ordinary", "transactions", "inbox"} {
+		withConfig(t, 1, rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(b *testbed) {
+			p := &mixedProgram{b: b, ordering: rheo.OrderingKey, hasInbox: kind == "inbox", usesTx: make(map[string]bool)}
+			ids := numbered("e", 5)
+			for _, id := range ids {
+				p.usesTx[id] = kind != "ordinary"
+			}
+			b.appendWithKey("a", ids...)
+			gate := make(chan struct{})
+			b.store.Inject(faultstore.Hold(gate), faultstore.Settle)
+			seen := newCalls()
+			run := b.start(seen.of(p.handle), nil)
+			b.pass(time.Millisecond)
+			expectEqual(b.t, kind, seen.events(), []string{"e1/1", "e2/1", "e3/1", "e4/1", "e5/1"})
+			close(gate)
+			b.waitUntilFinished()
+			run.stop()
+		})
+	}
+}
+
+func TestEventsComeTogetherAgainAfterARefusal(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(b *testbed) {
+		b.appendWithKey("a", numbered("e", 200)...)
+		receiver := rheo.NewReceiver(b.group, nil)
+		defer receiver.Close()
+		batch, err := receiver.Receive(b.t.Context(), 10)
+		b.must(err)
+		refusal := rheo.AckTx(b.t.Context(), &fakeTx{}, batch[1])
+		if !errors.Is(refusal, rheo.ErrStaleLease) || !errors.Is(refusal, store.ErrEarlierOpen) {
+			b.t.Fatalf("AckTx returns %v", refusal)
+		}
+		b.must(receiver.Settle(b.t.Context(), refusal, batch[0]))
+		var sizes []int
+		for b.lag() > 0 {
+			batch, err = receiver.Receive(b.t.Context(), 10)
+			b.must(err)
+			b.must(receiver.Settle(b.t.Context(), nil, batch...))
+			sizes = append(sizes, len(batch))
+		}
+		expectEqual(b.t, "sizes of the batches", slices.Compact(sizes), []int{1, 10})
+	})
+}
