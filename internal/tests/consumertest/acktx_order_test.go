@@ -73,7 +73,7 @@ func (p *mixedProgram) handle(ctx context.Context, d *rheo.Delivery) error {
 	}
 	inboxTx.commit()
 	p.commits = append(p.commits, d.ID)
-	p.checkEarlier(ctx, d)
+	p.checkEarlier(d)
 	return nil
 }
 
@@ -85,8 +85,8 @@ type directTx struct {
 
 func (t directTx) Bind(rheo.Store) (rheo.Store, error) { return t.tx.Bind(t.store) }
 
-func (p *mixedProgram) checkEarlier(ctx context.Context, d *rheo.Delivery) {
-	for pending, err := range p.b.direct.Pending(ctx) {
+func (p *mixedProgram) checkEarlier(d *rheo.Delivery) {
+	for pending, err := range p.b.direct.Pending(p.b.t.Context()) {
 		if err != nil {
 			p.b.t.Error(err)
 			return
@@ -122,7 +122,7 @@ func (p *mixedProgram) receiveAll(handle rheo.BatchHandler) {
 	defer cancel()
 	receiver := rheo.NewReceiver(p.b.group, nil)
 	defer receiver.Close()
-	for {
+	for p.b.lag() > 0 {
 		batch, err := receiver.Receive(ctx, 10)
 		if err != nil {
 			return
@@ -131,8 +131,10 @@ func (p *mixedProgram) receiveAll(handle rheo.BatchHandler) {
 	}
 }
 
-func (p *mixedProgram) runFor(run *running) {
-	p.b.pass(time.Hour)
+func (p *mixedProgram) runToEnd(run *running) {
+	for start := time.Now(); p.b.lag() > 0 && time.Since(start) < time.Hour; {
+		p.b.pass(time.Second)
+	}
 	run.stop()
 }
 
@@ -149,9 +151,9 @@ func (p *mixedProgram) expectOneCommitEach() {
 }
 
 var waysToMix = map[string]func(p *mixedProgram){
-	"handler":                 func(p *mixedProgram) { p.runFor(p.b.start(p.handle, nil)) },
-	"batch, each event":       func(p *mixedProgram) { p.runFor(p.b.startBatches(p.handleEach, nil)) },
-	"batch, until failure":    func(p *mixedProgram) { p.runFor(p.b.startBatches(p.handleUntilFailure, nil)) },
+	"handler":                 func(p *mixedProgram) { p.runToEnd(p.b.start(p.handle, nil)) },
+	"batch, each event":       func(p *mixedProgram) { p.runToEnd(p.b.startBatches(p.handleEach, nil)) },
+	"batch, until failure":    func(p *mixedProgram) { p.runToEnd(p.b.startBatches(p.handleUntilFailure, nil)) },
 	"receiver, each event":    func(p *mixedProgram) { p.receiveAll(p.handleEach) },
 	"receiver, until failure": func(p *mixedProgram) { p.receiveAll(p.handleUntilFailure) },
 }
@@ -184,13 +186,24 @@ func TestNoTransactionCommitsAhead(t *testing.T) {
 	}
 }
 
+// The first transaction rolls back after its AckTx has succeeded, and the batch handler carries on.
+func TestInboxNoticesAnEarlierRollback(t *testing.T) {
+	t.Parallel()
+	withConfig(t, 1, rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(b *testbed) {
+		p := &mixedProgram{b: b, hasInbox: true, usesTx: map[string]bool{"e1": true, "e2": true}, failOnce: map[string]bool{"e1": true}}
+		b.appendWithKey("a", "e1", "e2")
+		p.runToEnd(b.startBatches(p.handleEach, nil))
+		expectEqual(b.t, "commits", p.commits, []string{"e1", "e2"})
+	})
+}
+
 func TestHandlersOfDifferentTypesAreNeverRefused(t *testing.T) {
 	t.Parallel()
 	for _, ordering := range []rheo.Ordering{rheo.OrderingKey, rheo.OrderingPartition} {
 		withConfig(t, 1, rheo.GroupConfig{Ordering: ordering}, func(b *testbed) {
 			p := newMixedProgram(b, rand.New(rand.NewPCG(tier.Seed(t), 0)), ordering, true)
 			b.store.Inject(faultstore.Delay(10*time.Millisecond), faultstore.Settle)
-			p.runFor(b.start(p.handle, nil))
+			p.runToEnd(b.start(p.handle, nil))
 			p.expectOneCommitEach()
 			if _, releases := b.countReleases(); p.refusals != 0 || releases != 0 {
 				b.t.Errorf("%s: %d refusals and %d releases", ordering, p.refusals, releases)

@@ -187,10 +187,8 @@ func TestTransactionDoesNotOvertakeOneThatRolledBack(t *testing.T) {
 		settling.Go(func() { _ = r.Settle(b.t.Context(), nil, events[1]) })
 		synctest.Wait()
 
-		tx := &fakeTx{}
-		b.must(rheo.AckTx(b.t.Context(), tx, events[2]))
-		if err := tx.commit(); !errors.Is(err, store.ErrEarlierOpen) {
-			b.t.Errorf("the commit returns %v", err)
+		if err := rheo.AckTx(b.t.Context(), &fakeTx{}, events[2]); !errors.Is(err, store.ErrEarlierOpen) {
+			b.t.Errorf("AckTx returns %v", err)
 		}
 		settling.Wait()
 		r.close()
