@@ -37,9 +37,9 @@ const (
 
 // txOrder is a run's state for these rules. It is safe for concurrent use.
 type txOrder struct {
-	kinds       handlerKinds
-	toSeparate  atomic.Int64 // how many more fetches keep only the first event of each batch, if positive
-	warnOfEarly sync.Once
+	kinds      handlerKinds
+	toSeparate atomic.Int64 // how many more fetches keep only the first event of each batch, if positive
+	logOnce    sync.Once
 }
 
 // handlerKinds remembers which event types are acknowledged in transactions.
@@ -135,8 +135,8 @@ func RefuseEarly(ctx context.Context, leases []*lease.Lease, earlier *lease.Leas
 	}
 	r := RunOf(earlier)
 	r.txOrder.toSeparate.Store(separatedFetches)
-	r.txOrder.warnOfEarly.Do(func() {
-		r.report.logger.WarnContext(ctx, "a transaction tried to acknowledge an event before an earlier one of its key or partition, "+
+	r.txOrder.logOnce.Do(func() {
+		r.report.logger.InfoContext(ctx, "a transaction tried to acknowledge an event before an earlier one of its key or partition, "+
 			"so such events are delivered one at a time for a while; acknowledge them in order, or all in one transaction")
 	})
 	return errEarly

@@ -38,6 +38,19 @@ var consumerPrograms = []program{
 		},
 	},
 	{
+		name: "only some orders are acknowledged in their transaction", invoices: atLeastOnce,
+		handler: func(p *process) rheo.Handler {
+			txs := useSQL(p)
+			return rheo.HandleJSON(func(ctx context.Context, d *rheo.Delivery, o order) error {
+				bill := func(tx *sql.Tx) error { return txs.bill(ctx, tx, o) }
+				if d.Sequence%3 == 0 {
+					return txs.Run(ctx, bill, d)
+				}
+				return txs.Run(ctx, bill)
+			})
+		},
+	},
+	{
 		name: "middleware reports and wraps errors",
 		handler: func(p *process) rheo.Handler {
 			txs := useGORM(p)
