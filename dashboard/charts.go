@@ -164,19 +164,41 @@ const (
 	chartHeight = 112
 )
 
+// An axis says how a chart prints its values. roundUp returns the next round value that format prints exactly.
+type axis struct {
+	format  func(float64) string
+	roundUp func(float64) float64
+}
+
+var (
+	countAxis = axis{
+		format:  func(v float64) string { return formatNumber(int64(v)) },
+		roundUp: func(v float64) float64 { return roundUp(max(v, 1)) },
+	}
+	rateAxis = axis{
+		format:  formatRate,
+		roundUp: func(v float64) float64 { return roundUp(max(v, 0.01)) }, // lower rates are printed per hour
+	}
+	durationAxis = axis{
+		format:  func(v float64) string { return formatWork(time.Duration(v)) },
+		roundUp: roundUpDuration,
+	}
+)
+
 // newChart uses a linear scale, so that steady growth appears as a straight line.
-func newChart(title string, points []point, format func(float64) string, lines ...series) *chart {
+func newChart(title string, points []point, y axis, lines ...series) *chart {
 	c := &chart{Title: title, From: points[0].At, To: points[len(points)-1].At}
-	top := roundUp(findLargest(points, lines...))
+	middle := y.roundUp(findLargest(points, lines...) / 2)
+	top := 2 * middle
 	scale := func(v float64) float64 { return v / top }
-	marks := []float64{top / 2, top}
+	marks := []float64{middle, top}
 	for _, v := range marks {
-		c.Marks = append(c.Marks, mark{round(chartTop + chartHeight*(1-scale(v))), format(v)})
+		c.Marks = append(c.Marks, mark{round(chartTop + chartHeight*(1-scale(v))), y.format(v)})
 	}
 	draw := func(s series) line {
 		last := s.value(points[len(points)-1])
 		path := drawPath(points, 100, chartHeight, func(p point) float64 { return scale(s.value(p)) })
-		return line{path, s.name + " " + format(last), round(chartTop + chartHeight*(1-scale(last)) - 7)}
+		return line{path, s.name + " " + y.format(last), round(chartTop + chartHeight*(1-scale(last)) - 7)}
 	}
 	c.Main = draw(lines[0])
 	c.Area = fmt.Sprintf("%sL100 %dL0 %dZ", c.Main.Path, chartHeight, chartHeight)
@@ -207,17 +229,30 @@ func roundUp(v float64) float64 {
 	return 10 * unit
 }
 
+// roundUpDuration rounds nanoseconds up, so that both the result and its double are whole numbers of the unit in which
+// they are printed.
+func roundUpDuration(v float64) float64 {
+	for _, step := range []struct{ unit, most time.Duration }{
+		{time.Microsecond, time.Second}, {time.Second, 30 * time.Second}, {time.Minute, 30 * time.Minute}, {time.Hour, 20 * time.Hour},
+	} {
+		if v <= float64(step.most) {
+			return min(countAxis.roundUp(v/float64(step.unit))*float64(step.unit), float64(step.most))
+		}
+	}
+	const day = float64(24 * time.Hour)
+	return countAxis.roundUp(v/day) * day
+}
+
 func newCharts(points []point, isFiltered bool) []*chart {
 	if len(points) < 2 {
 		return nil
 	}
-	formatCount := func(v float64) string { return formatNumber(int64(v)) }
 	charts := []*chart{
 		newRateChart(points, isFiltered),
-		newChart("Unfinished events", points, formatCount, series{"unfinished", func(p point) float64 { return p.Unfinished }}),
+		newChart("Unfinished events", points, countAxis, series{"unfinished", func(p point) float64 { return p.Unfinished }}),
 	}
 	if timed := slices.DeleteFunc(slices.Clone(points), func(p point) bool { return p.HandlerTime == 0 }); len(timed) > 1 {
-		charts = append(charts, newChart("Handler time", timed, func(v float64) string { return formatWork(time.Duration(v)) },
+		charts = append(charts, newChart("Handler time", timed, durationAxis,
 			series{"average", func(p point) float64 { return float64(p.HandlerTime) }}))
 	}
 	return charts
@@ -229,12 +264,12 @@ func newRateChart(points []point, isFiltered bool) *chart {
 	const title = "Events per second"
 	arriving := series{"arriving", func(p point) float64 { return p.Appended }}
 	if !isFiltered {
-		return newChart(title, points, formatRate, handledSeries, arriving)
+		return newChart(title, points, rateAxis, handledSeries, arriving)
 	}
 	reported := selectReported(points)
 	if len(reported) > 1 && !points[len(points)-1].IsUnreported {
-		return newChart(title, reported, formatRate, handledSeries)
+		return newChart(title, reported, rateAxis, handledSeries)
 	}
 	finished := series{"handled or skipped", func(p point) float64 { return p.Finished }}
-	return newChart(title, points, formatRate, finished, arriving)
+	return newChart(title, points, rateAxis, finished, arriving)
 }
