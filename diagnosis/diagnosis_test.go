@@ -119,7 +119,8 @@ func TestHistory(t *testing.T) {
 	check("a burst that is being worked off", add("burst", 660, 10_000, 6000), Trend{30 * time.Second, 0, 3000})
 
 	add("replay", 600, 500, 0)
-	check("a replay", add("replay", 660, 500, 400), minute(400, 0))
+	check("a replay", add("replay", 660, 500, 400), Trend{})
+	check("after a replay", add("replay", 670, 520, 300), Trend{10 * time.Second, 20, 120})
 
 	check("after a long gap", add("steady", 6000, 9000, 0), Trend{})
 	if len(h.readings) != 1 {

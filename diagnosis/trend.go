@@ -15,8 +15,7 @@ import (
 // Trend describes a group's activity over the last Span. The zero value means that it is unknown.
 type Trend struct {
 	Span time.Duration
-	// Arrived counts appended events, and those that a replay has reopened. Finished includes dead letters, and events
-	// that the group's filter excludes.
+	// Arrived counts appended events. Finished includes dead letters, and events that the group's filter excludes.
 	Arrived, Finished int64
 }
 
@@ -144,8 +143,9 @@ func (h *History) forgetOldGroups(now time.Time) {
 }
 
 // findTrend returns the trend over all readings. If the backlog grew overall but is shrinking in the more recent half,
-// it returns only that half, because the group is working off a burst or a replay.
+// it returns only that half, because the group is working off a burst.
 func findTrend(readings []rheo.Sample, now rheo.Sample) Trend {
+	readings = dropBeforeReplay(readings, now)
 	if len(readings) == 0 || now.At.Sub(readings[0].At) < minSpan {
 		return Trend{}
 	}
@@ -160,4 +160,17 @@ func findTrend(readings []rheo.Sample, now rheo.Sample) Trend {
 		return recent
 	}
 	return whole
+}
+
+// dropBeforeReplay returns the readings since the backlog last grew by more than was appended. Only a replay, a seek or a
+// redrive does that, and its jump says nothing about where the backlog is heading.
+func dropBeforeReplay(readings []rheo.Sample, now rheo.Sample) []rheo.Sample {
+	after := now
+	for i, before := range slices.Backward(readings) {
+		if after.Unfinished-before.Unfinished > after.Appended-before.Appended {
+			return readings[i+1:]
+		}
+		after = before
+	}
+	return readings
 }
