@@ -60,7 +60,10 @@ type State struct {
 	// seen holds earlier readings from a History.
 	seen         []rheo.Sample
 	laterPending []rheo.PendingEvent // a sample of the pending events beyond Pending
-	missing      []string            // the parts that a Reader could not read
+	// laterLimits continues Limits for the advice about failed events, and moreLaterLimits is its MoreLimits.
+	laterLimits     []rheo.Limit
+	moreLaterLimits bool
+	missing         []string // the parts that a Reader could not read
 }
 
 // Report is the diagnosis of a group.
@@ -228,6 +231,7 @@ func Diagnose(s *State) Report {
 	d.checkDeadLetters()
 	d.checkMissed()
 	d.checkMissing(isUnknown)
+	d.mentionGroupPause()
 
 	d.sortFindings()
 	report.Missing = s.missing

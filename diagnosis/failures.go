@@ -11,15 +11,6 @@ import (
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
-func (d *diagnosis) adviseRetry(f *Finding) {
-	f.Advice = "Fix the cause, and the consumers will recover by themselves. To skip the remaining backoff:"
-	f.Command = d.command("retry-now")
-	if f.Cause == KeyBlocked {
-		f.Advice = "Fix the cause, and the consumers will continue in order by themselves. The command below skips the remaining " +
-			`backoff. Use "rheo give-up --id" only for an event that can never succeed.`
-	}
-}
-
 // areOthersSucceeding reports whether some events still succeed. Successes from before a circuit breaker opened don't
 // count.
 func (d *diagnosis) areOthersSucceeding() bool {
@@ -70,7 +61,7 @@ func (d *diagnosis) checkOutage() {
 		return
 	}
 	f := Finding{Cause: AllFailing, Severity: Warning, Summary: "is failing on all events"}
-	d.adviseRetry(&f)
+	d.adviseRetry(&f, listDistinctKeys(d.listFailed()))
 	if d.hasProgressWithin(quietTime) && d.verdict == Critical {
 		f.Summary = "is failing on nearly all events"
 	}
@@ -84,6 +75,9 @@ func (d *diagnosis) checkOutage() {
 	if holds := reasons.MergeHolds(d.listHolds()); len(holds.List) > 0 && holds.List[0].Kind == rheo.HoldEverything {
 		f.Summary = "has an open circuit breaker for " + holds.Subject()
 		intro = "Its consumers are only sending probes, because events have been failing since " + d.formatTime(holds.Since()) + ":"
+		if d.g.Paused != "" {
+			intro = "Events have been failing since " + d.formatTime(holds.Since()) + ":"
+		}
 		f.Error = holds.List[0].Reason
 	}
 	f.Detail = joinSentences(f.Detail, intro)
@@ -101,11 +95,16 @@ func (d *diagnosis) checkHolds() {
 		Detail: joinSentences(d.describeLastProgress(), "The affected events have been failing since "+d.formatTime(holds.Since())+":"),
 		Error:  first.Reason,
 	}
-	failed := slices.DeleteFunc(slices.Clone(d.Pending), func(e rheo.PendingEvent) bool { return e.LastError == "" || !d.isHeld(&e) })
+	var failed []*rheo.PendingEvent
+	for i := range d.Pending {
+		if e := &d.Pending[i]; e.LastError != "" && d.isHeld(e) {
+			failed = append(failed, e)
+		}
+	}
 	if len(failed) == 1 && !d.MorePending {
 		f.Detail = joinSentences(fmt.Sprintf("Event %.60q keeps failing.", failed[0].ID), f.Detail)
 	}
-	d.adviseRetry(&f)
+	d.adviseRetry(&f, listDistinctKeys(failed))
 	if first.Kind == rheo.HoldEverything {
 		f.Summary += fmt.Sprintf(" in process %.60q", first.Consumer)
 	}
@@ -140,7 +139,7 @@ func (d *diagnosis) checkRetries() {
 	if d.g.Config.StrictOrder {
 		f.Cause = KeyBlocked
 	}
-	d.adviseRetry(&f)
+	d.adviseRetry(&f, listDistinctKeys(failing))
 	if d.keepsFailing() || slices.ContainsFunc(failing, func(e *rheo.PendingEvent) bool { return e.Until.Sub(d.Now) >= normalAge }) {
 		f.Severity = Warning
 	}
@@ -181,7 +180,7 @@ func (d *diagnosis) describeFailing(failing []*rheo.PendingEvent) (intro, reason
 	// We don't know how many attempts are left. A policy or a missing handler can end them before the group's
 	// MaxAttempts, and the store records neither.
 	intro = fmt.Sprintf("Event %.60q failed on attempt %d", e.ID, e.Attempts)
-	if wait := e.Until.Sub(d.Now); e.Consumer == "" && wait >= time.Second {
+	if wait := e.Until.Sub(d.Now); e.Consumer == "" && wait >= time.Second && !d.isPaused(e) {
 		intro += " and is due for a retry in " + wording.Duration(wait)
 	}
 	return intro + ":", reasons.Headline(e.LastError)
@@ -229,7 +228,8 @@ func (d *diagnosis) checkDeadLetters() {
 	total := max(d.g.DeadLetters, int64(len(d.DeadLetters))) // the list was read after the count, so it may be longer
 	f := Finding{
 		Cause: DeadLetters, Severity: Info, Summary: "has " + wording.Count(total, "dead letter"),
-		Advice: "Fix the cause, then redrive or discard them. To see them:", Command: d.command("dead-letters"),
+		Advice:  joinSentences(d.describeLetterPauses(), "Fix the cause, then redrive or discard them. To see them:"),
+		Command: d.command("dead-letters"),
 	}
 	switch {
 	case len(d.DeadLetters) > 0:

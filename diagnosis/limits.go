@@ -26,22 +26,18 @@ func (d *diagnosis) describeKeyPauses(paused []rheo.Limit) Finding {
 	first := d.chooseLimit(paused)
 	f := Finding{
 		Cause: KeyPaused, Severity: Warning, Summary: d.summarizeLimits(paused),
-		Detail: fmt.Sprintf("The reason for %s is %.200q. %s", wording.QuoteKey(first.Key), first.Reason, d.describeKeyWaits(len(paused))),
+		Detail: joinSentences(fmt.Sprintf("The reason for %s is %.200q.", wording.QuoteKey(first.Key), first.Reason), d.describeKeyWaits(len(paused))),
 		Advice: "To resume the key now:", Command: d.commandToResume(first.Key),
 	}
 	if first.Key == wording.ErasedKey {
-		f.Detail = "The key's name was erased, but its pause is still in effect. " + d.describeKeyWaits(len(paused))
+		f.Detail = joinSentences("The key's name was erased, but its pause is still in effect.", d.describeKeyWaits(len(paused)))
 		f.Advice = "To end the pause, pass the key that was erased:"
 	}
 	return f
 }
 
-// commandToResume uses a placeholder for an erased key, because only the operator knows the key's name.
 func (d *diagnosis) commandToResume(key string) *Command {
-	if key == wording.ErasedKey {
-		key = "KEY"
-	}
-	return d.command("group resume", "--key", key)
+	return d.command("group resume", "--key", reasons.KeyToResume(key))
 }
 
 // describeKeyWaits gives a count for the whole group, because the store does not count waiting events per key.
@@ -51,6 +47,8 @@ func (d *diagnosis) describeKeyWaits(paused int) string {
 		return joinSentences(partitionsWait, d.describeUnfinished())
 	case d.g.WaitingForKey > 0:
 		return "In the whole group, " + wording.CountVerb(d.g.WaitingForKey, "event", "is waiting for its key", "are waiting for their key") + "."
+	case d.g.Paused != "":
+		return ""
 	case paused > 1:
 		return "Only the paused keys are affected."
 	}
@@ -79,6 +77,10 @@ func (d *diagnosis) checkThrottles() {
 	if repeated > 0 {
 		f.Detail = joinSentences(f.Detail+" "+d.describeWaiting(), d.describeLastProgress())
 		f.Advice = "Find out why the service keeps refusing requests, and set a Rate or MaxConcurrent that it accepts. Then end the throttle:"
+	}
+	if first.Key == "" && d.g.Paused != "" { // the command would end the operator's pause as well
+		f.Advice = "The throttle expires by itself, or when you resume the group."
+		f.Command = nil
 	}
 	f.Detail = joinSentences(f.Detail, d.describeOtherKeys(throttles))
 	if d.waitsAgain() {

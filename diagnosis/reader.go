@@ -27,6 +27,8 @@ const (
 	// sampledPositions positions in the log. It is also the sample size for pending events if none has failed.
 	sampledEvents    = 100
 	sampledPositions = 7
+	// maxPausedKeys limits how many keys we read to find out whether a failed event's key is paused.
+	maxPausedKeys = 1000
 	// A group's LastFailedAt is exact only if it has at most exactLetters dead letters. The value must equal
 	// storeparts.LastDeadLetters.
 	exactLetters = 20
@@ -60,7 +62,7 @@ type Reader struct {
 }
 
 // budget counts the groups for which one Read has loaded each kind of detail.
-type budget struct{ limits, pending, waiting, logs, newLetters, oldLetters atomic.Int64 }
+type budget struct{ limits, laterLimits, pending, waiting, logs, newLetters, oldLetters atomic.Int64 }
 
 func take(used *atomic.Int64) bool { return used.Add(1) <= detailedGroups }
 
@@ -162,8 +164,29 @@ func (r Reader) readLimits(ctx context.Context, s *State, used *budget) error {
 		return err
 	}
 	s.Limits = append([]rheo.Limit{}, limits...)
-	s.MoreLimits = len(limits) >= keys && limits[len(limits)-1].Kind != rheo.LimitRate
+	s.MoreLimits = mayHaveMorePauses(limits, keys)
+	if s.MoreLimits && s.Group.Retrying > 0 && !r.SkipNames && take(&used.laterLimits) {
+		s.readLaterLimits(ctx, r.groupOf(s))
+	}
 	return nil
+}
+
+// readLaterLimits ignores errors, because the advice then allows for unknown pauses.
+func (s *State) readLaterLimits(ctx context.Context, group *rheo.Group) {
+	limits, err := group.Limits(ctx, maxPausedKeys)
+	if err != nil {
+		return
+	}
+	s.moreLaterLimits = mayHaveMorePauses(limits, maxPausedKeys)
+	s.laterLimits = slices.DeleteFunc(limits, func(l rheo.Limit) bool {
+		return slices.ContainsFunc(s.Limits, func(known rheo.Limit) bool { return known.Key == l.Key })
+	})
+}
+
+// mayHaveMorePauses reports whether a list of up to that many limited keys may have been cut before its last pause or
+// throttle.
+func mayHaveMorePauses(limits []rheo.Limit, keys int) bool {
+	return len(limits) >= keys && limits[len(limits)-1].Kind != rheo.LimitRate
 }
 
 func (r Reader) readEvents(ctx context.Context, s *State, used *budget) (err error) {

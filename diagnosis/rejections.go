@@ -128,7 +128,7 @@ func (d *diagnosis) findSampleAfter(at time.Time) int {
 func (d *diagnosis) describeMassRejection() Finding {
 	f := Finding{
 		Cause: AllFailing, Severity: Critical, Summary: "is dead-lettering nearly every event",
-		Advice:  "Fix the handler or roll back the last deploy, then redrive the dead letters:",
+		Advice:  joinSentences(d.describeLetterPauses(), "Fix the handler or roll back the last deploy, then redrive the dead letters:"),
 		Command: d.command("redrive"),
 	}
 	first := d.rejected[len(d.rejected)-1].FailedAt

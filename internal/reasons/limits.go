@@ -13,7 +13,6 @@ import (
 //
 //	has reached its rate limit of 10/s, and is delaying the keys "ann" (paused) and "bob" (throttled)
 func DescribeLimits(limits []rheo.Limit, config *rheo.GroupConfig) string {
-	const mostKeys = 3
 	var parts, keys []string
 	for _, limit := range limits {
 		switch {
@@ -25,17 +24,23 @@ func DescribeLimits(limits []rheo.Limit, config *rheo.GroupConfig) string {
 			parts = append(parts, "is throttled by a handler")
 		}
 	}
-	if len(keys) > mostKeys {
-		keys = append(keys[:mostKeys], "others")
-	}
-	last := len(keys) - 1
 	switch {
-	case last == 0:
+	case len(keys) == 1:
 		parts = append(parts, "is delaying the key "+keys[0])
-	case last > 0:
-		parts = append(parts, "is delaying the keys "+strings.Join(keys[:last], ", ")+" and "+keys[last])
+	case len(keys) > 1:
+		parts = append(parts, "is delaying the keys "+joinKeys(keys))
 	}
 	return strings.Join(parts, ", and ")
+}
+
+// joinKeys lists the first few of at least two keys.
+func joinKeys(keys []string) string {
+	const mostKeys = 3
+	if len(keys) > mostKeys {
+		return strings.Join(keys[:mostKeys], ", ") + " and others"
+	}
+	last := len(keys) - 1
+	return strings.Join(keys[:last], ", ") + " and " + keys[last]
 }
 
 // NameLimit says in a word or two why a key or a group is waiting: "paused", "throttled" or "rate 10/s".
