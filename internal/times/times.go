@@ -39,15 +39,13 @@ func (r Reader) ParseNear(s string, now time.Time, isAhead bool) (time.Time, err
 	if text == "now" {
 		return now, nil
 	}
-	if clock, err := time.Parse(time.TimeOnly+"Z", text); err == nil {
-		t := now.Truncate(day).Add(clock.Sub(clock.Truncate(day)))
-		if t.After(now) {
-			t = t.Add(-day)
+	for _, layout := range []string{"15:04:05Z", "15:04Z"} {
+		if clock, err := time.Parse(layout, text); err == nil {
+			return Bound{text, clock}.Resolve(now, isAhead), nil
 		}
-		if isAhead {
-			t = t.Add(day)
-		}
-		return t, nil
+	}
+	if timeOfDay.MatchString(text) {
+		return time.Time{}, fmt.Errorf("%q is not a time; write a time of day in UTC, such as 09:30Z, or add a date", excerpt.Of(s))
 	}
 	length, isAgo := strings.CutSuffix(text, " ago")
 	length, isIn := strings.CutPrefix(length, "in ")
