@@ -36,8 +36,9 @@ type timeDifference struct{ missed, extra int }
 func (f *deadLetterFilter) addFlags(cmd *cobra.Command) {
 	f.failure.addFlags(cmd)
 	addFilter(cmd, &f.event)
-	cmd.Flags().Var(newNonZeroTimeFlag(&f.event.FailedSince), "failed-since", "dead letters that failed since this time, such as 1h")
-	cmd.Flags().Var(newNonZeroTimeFlag(&f.event.FailedBefore), "failed-before", "dead letters that failed before this time")
+	failed := &period{since: &f.event.FailedSince, before: &f.event.FailedBefore, refusesZero: true}
+	cmd.Flags().Var(failed.sinceFlag(), "failed-since", "dead letters that failed since this time, such as 1h")
+	cmd.Flags().Var(failed.beforeFlag(), "failed-before", "dead letters that failed before this time")
 	keepConditions(cmd, &f.conditions)
 }
 

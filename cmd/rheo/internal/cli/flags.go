@@ -209,11 +209,20 @@ has the form 'FIELD OP VALUE':
   VALUE  JSON, or text without quotes. In a payload, "1" does not equal 1.`
 
 func addFilter(cmd *cobra.Command, f *rheo.Filter) {
+	addFilterFlags(cmd, f, &period{since: &f.Since, before: &f.Before})
+}
+
+// addScheduledFilter is like addFilter, for events that lie in the future.
+func addScheduledFilter(cmd *cobra.Command, f *rheo.Filter) {
+	addFilterFlags(cmd, f, &period{since: &f.Since, before: &f.Before, isAhead: true})
+}
+
+func addFilterFlags(cmd *cobra.Command, f *rheo.Filter, p *period) {
 	cmd.Flags().StringArrayVar(&f.IDs, "id", nil, "events with this `ID`")
 	cmd.Flags().StringArrayVar(&f.Keys, "key", nil, "events with this `KEY`")
 	cmd.Flags().StringArrayVar(&f.Types, "type", nil, "events of this `TYPE`")
-	cmd.Flags().Var(timeFlag{&f.Since}, "since", "events since this time: 2018-02-01, or 7d for a week")
-	cmd.Flags().Var(timeFlag{&f.Before}, "before", "events before this time")
+	cmd.Flags().Var(p.sinceFlag(), "since", "events since this time: 2018-02-01, or 7d for a week")
+	cmd.Flags().Var(p.beforeFlag(), "before", "events before this time")
 	cmd.Flags().Var(whereFlag{&f.Where}, "where", "events that meet this condition")
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/backlog"
+	"github.com/rheo-go/rheo/internal/reasons"
 )
 
 // give-up can only change events that the group has reached. This file says how to get rid of the others, in one of the
@@ -20,6 +21,7 @@ type purgeAdvice struct {
 	app         *app
 	group       rheo.GroupInfo
 	left        backlog.Left
+	pauses      reasons.Pauses
 	keys, types []string
 }
 
@@ -57,10 +59,13 @@ func (p *purgeAdvice) adviseOnNotReached() {
 		p.app.printNote("To purge them, erase them for all groups and for good. %s\n  %s", explainSince, p.formatErase("TIME"))
 		return
 	}
-	if p.group.Paused != "" {
+	switch {
+	case p.pauses.Group == rheo.LimitPause:
 		p.app.printNote("The group reaches no events while it is paused, so resume it once you have run give-up again:\n  %s",
 			p.formatForGroup("group resume"))
-	} else if !p.group.HasConsumers {
+	case p.pauses.Group != "":
+		p.app.printNote("%s", p.pauses.OfGroup())
+	case !p.group.HasConsumers:
 		p.app.printNote("The group only reaches events while a consumer is running, so start one once you have run give-up again.")
 	}
 }
@@ -68,7 +73,13 @@ func (p *purgeAdvice) adviseOnNotReached() {
 const explainSince = "TIME is when the backlog began; without --since, older events are erased too:"
 
 func (p *purgeAdvice) advisePause() {
-	keys := repeatFlag("--key", p.keys)
+	// Pausing a key again would replace its reason, and resuming it would end a pause that was not meant for the purge.
+	keys := repeatFlag("--key", slices.DeleteFunc(slices.Clone(p.keys), p.pauses.HasPausedKey))
+	if len(keys) == 0 {
+		p.app.printNote("The key is paused, so its events wait when the group reaches them. To purge them, keep it paused, "+
+			"and repeat give-up until it leaves none but scheduled ones:\n  %s", p.formatForGroup("give-up", p.listSelection()...))
+		return
+	}
 	p.app.printNote("To purge them, pause the key so that its events wait when the group reaches them. "+
 		"Repeat give-up until it leaves none but scheduled ones, and only then resume the key:\n  %s\n  %s\n  %s",
 		p.formatForGroup("group pause", keys...), p.formatForGroup("give-up", p.listSelection()...), p.formatForGroup("group resume", keys...))
@@ -91,6 +102,9 @@ func (p *purgeAdvice) adviseFilter(current []string) {
 	p.app.printNote("To purge them, let the group skip them, along with any that arrive meanwhile, and then restore its filter:\n  %s\n  %s\n  %s\n  %s",
 		p.formatForGroup("group set", narrow...), p.formatForGroup("give-up", p.listSelection()...),
 		p.formatForGroup("wait"), p.formatForGroup("group set", restore...))
+	if len(p.pauses.Keys) > 0 {
+		p.app.printNote(`%s "rheo wait" does not return while any such event is left.`, p.pauses.WithoutGroup())
+	}
 	p.app.printNote("Do not replay the skipped events afterwards, even if a warning suggests it.")
 	if p.group.Config.Revision == 0 && len(current) > 0 {
 		p.app.printNote("The group has no Revision, so if your program sets a filter and restarts during the wait, the events are delivered. "+

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/reasons"
 )
 
 func (a *app) newGroupCommand() *cobra.Command {
@@ -339,6 +340,9 @@ func (a *app) newGroupSeekCommand() *cobra.Command {
 				info, err := group.Info(ctx)
 				if err != nil {
 					return err
+				}
+				if info.Unfinished > 0 {
+					defer a.notePauses(group, reasons.ReadPauses(ctx, group, &info))
 				}
 				return a.printResult(info, "moved group %s of stream %s: %s unfinished", args[1], args[0], countOf(info.Unfinished, "event"))
 			})

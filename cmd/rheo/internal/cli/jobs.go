@@ -68,6 +68,9 @@ func (a *app) listJobs(ctx context.Context, c *connection, filter jobs.Filter, l
 		printed++
 		return p.printJob(r)
 	})
+	if err == nil && printed == 0 {
+		a.explainNoJobs(ctx, jobs.NewAdmin(c.Client), filter)
+	}
 	switch {
 	case err != nil:
 		return err

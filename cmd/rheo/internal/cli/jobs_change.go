@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -162,6 +163,7 @@ func (j *jobChange) run(ctx context.Context, args []string) error {
 		return withAdvice(errors.New("nothing has changed"), "%s", strings.Join(j.explainNamed(named, true), "\n"))
 	case plan.Count == 0:
 		j.app.printNote("No %s job matches.", j.targets)
+		j.app.explainNoJobs(ctx, j.admin, j.filter)
 	case !isOneJob:
 		if err := j.confirmPlan(ctx, plan, j.describeScope(streams, named)); err != nil {
 			return err
@@ -344,6 +346,11 @@ func (j *jobChange) applyPlan(ctx context.Context, plan *jobs.Plan, left []strin
 	mayWaitAgain := plan.ByStatus[jobs.Cancelled]+plan.ByStatus[jobs.Failed] > 0 && outcome.Changed > 0
 	if mayWaitAgain && j.hasWaitingJobs(ctx, j.filter) {
 		j.app.printNote("A job that has the status waiting runs once its batch has finished.")
+	}
+	if j.name == "retry" && outcome.Changed > 0 {
+		filter := j.filter
+		filter.AsOf = time.Time{} // the jobs have just changed
+		j.app.noteJobPauses(ctx, j.conn, filter)
 	}
 	if leftCount > 0 {
 		return withAdvice(fmt.Errorf("left %s unchanged", countOf(leftCount, "job")), "%s", strings.Join(left, "\n"))

@@ -54,8 +54,9 @@ func (a *app) addJobFilter(cmd *cobra.Command, f *jobs.Filter) {
 	flags.StringArrayVar(&f.Types, "type", nil, "jobs of this `TYPE`")
 	flags.Var(textFlag{"STATUS", addStatus}, "status", "jobs with this status")
 	flags.StringVar(&f.Group, "group", "", "jobs that this `GROUP` runs")
-	flags.Var(newNonZeroTimeFlag(&f.Since), "since", "jobs first due since this time: 2018-02-01, or 7d")
-	flags.Var(newNonZeroTimeFlag(&f.Before), "before", "jobs first due before this time")
+	due := &period{since: &f.Since, before: &f.Before, refusesZero: true}
+	flags.Var(due.sinceFlag(), "since", "jobs first due since this time: 2018-02-01, or 7d")
+	flags.Var(due.beforeFlag(), "before", "jobs first due before this time")
 	flags.Var(whereFlag{&f.Where}, "where", "jobs that meet this condition")
 
 	_ = cmd.RegisterFlagCompletionFunc("status", cobra.FixedCompletions(statuses, cobra.ShellCompDirectiveNoFileComp))

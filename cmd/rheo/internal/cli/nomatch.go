@@ -3,11 +3,13 @@ package cli
 import (
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/respell"
+	"github.com/rheo-go/rheo/jobs"
 )
 
 // An empty result looks the same whether no event matches or the filter has a mistake, so this file tries the common
@@ -43,13 +45,7 @@ func (a *app) explainNoMatch(ctx context.Context, stream *rheo.Stream, filter rh
 
 // explainNoMatchIn is like explainNoMatch for a command that has searched several streams.
 func (a *app) explainNoMatchIn(ctx context.Context, streams []*rheo.Stream, filter rheo.Filter) {
-	conditions := slices.Clone(filter.Where)
-	for field, values := range map[string][]string{"id": filter.IDs, "key": filter.Keys, "type": filter.Types} {
-		for _, value := range values {
-			conditions = append(conditions, rheo.Condition{Field: field, Op: "=", Value: value})
-		}
-	}
-	for _, c := range conditions {
+	for _, c := range slices.Concat(filter.Where, listEqualities(&filter)) {
 		if guess, ok := respell.Condition(c); ok {
 			if count := countSome(ctx, streams, rheo.Filter{Where: []rheo.Condition{guess.Condition}}); count != "" {
 				a.printNote("%s %s", count, describeGuess(&guess))
@@ -61,6 +57,67 @@ func (a *app) explainNoMatchIn(ctx context.Context, streams []*rheo.Stream, filt
 			a.printNote("%s%s", strings.ToUpper(text[:1]), text[1:])
 		}
 	}
+}
+
+// listEqualities returns a condition for each value of --id, --key and --type.
+func listEqualities(filter *rheo.Filter) (conditions []rheo.Condition) {
+	for field, values := range map[string][]string{"id": filter.IDs, "key": filter.Keys, "type": filter.Types} {
+		for _, value := range values {
+			conditions = append(conditions, rheo.Condition{Field: field, Op: "=", Value: value})
+		}
+	}
+	return conditions
+}
+
+// noteRespelled looks for stray quotes and spaces in --id, --key and --type, for a list other than the log, such as the
+// dead letters. It asks find for what the corrected flag selects by itself, and ignores errors.
+func noteRespelled[T any](a *app, thing string, filter rheo.Filter, find func(rheo.Filter) iter.Seq2[T, error]) {
+	for _, c := range listEqualities(&filter) {
+		guess, ok := respell.Condition(c)
+		if !ok {
+			continue
+		}
+		text, _ := guess.Value.(string)
+		corrected := map[string]rheo.Filter{"id": {IDs: []string{text}}, "key": {Keys: []string{text}}, "type": {Types: []string{text}}}
+		for _, err := range find(corrected[c.Field]) {
+			if err == nil {
+				a.printNote("Some %ss have %s To select them, write\n  --%s %s", thing, guess.Finding, c.Field, quoteWord(text))
+			}
+			break
+		}
+	}
+}
+
+func (a *app) explainNoLetters(ctx context.Context, group *rheo.Group, f *deadLetterFilter) {
+	noteRespelled(a, "dead letter", f.event, func(corrected rheo.Filter) iter.Seq2[rheo.DeadLetter, error] {
+		return group.DeadLetters(ctx, corrected)
+	})
+}
+
+func (a *app) explainNoPending(ctx context.Context, group *rheo.Group, f *pendingSelection) {
+	noteRespelled(a, "pending event", rheo.Filter{IDs: f.ids, Keys: f.keys, Types: f.types}, func(corrected rheo.Filter) iter.Seq2[rheo.Event, error] {
+		selection := pendingSelection{ids: corrected.IDs, keys: corrected.Keys, types: corrected.Types}
+		return selection.findPending(ctx, group, func(*rheo.PendingEvent) (isWanted bool, whyNot string) { return true, "" })
+	})
+}
+
+func (a *app) explainNoJobs(ctx context.Context, admin *jobs.Admin, f jobs.Filter) {
+	noteRespelled(a, "job", f.Filter, func(corrected rheo.Filter) iter.Seq2[jobs.Record, error] {
+		return admin.Query(ctx, jobs.Filter{Filter: corrected, Streams: f.Streams, Group: f.Group})
+	})
+}
+
+// printOrExplain is like printEvents, but calls explain after an empty list.
+func printOrExplain[T any](a *app, events iter.Seq2[T, error], limit int, things string, show func(*eventPrinter, *T) error, explain func()) error {
+	isEmpty := true
+	err := printEvents(a, events, limit, things, func(p *eventPrinter, event *T) error {
+		isEmpty = false
+		return show(p, event)
+	})
+	if err == nil && isEmpty {
+		explain()
+	}
+	return err
 }
 
 // describeGuess returns the text to print after "3 events have".

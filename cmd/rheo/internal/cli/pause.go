@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/reasons"
 )
 
 const pauseHelp = `Stops the delivery of events to a group, in all processes. Consumers keep
@@ -68,6 +69,9 @@ func (a *app) changeKeys(ctx context.Context, args, keys []string, state string,
 		group := c.Stream(args[0]).Group(args[1])
 		a.notePatterns(keys)
 		for _, key := range keys {
+			if key != strings.TrimSpace(key) {
+				a.printNote("The key %q begins or ends with a space, so this does not affect the key %q.", key, strings.TrimSpace(key))
+			}
 			err := change(group, key)
 			if err == nil && !a.json {
 				err = a.printText("key %q of group %s of stream %s %s", key, args[1], args[0], state)
@@ -109,6 +113,9 @@ func (a *app) changePause(ctx context.Context, args []string, change func(*rheo.
 		info, err := group.Info(ctx)
 		if err != nil {
 			return err
+		}
+		if info.Paused == "" { // resuming the group leaves its keys paused
+			defer a.notePauses(group, reasons.ReadPauses(ctx, group, &info))
 		}
 		return a.printResult(info, "%s\n%s unfinished, %s of them in flight",
 			describePause(&info), countOf(info.Unfinished, "event"), formatNumber(info.InFlight))

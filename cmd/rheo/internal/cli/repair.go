@@ -27,10 +27,13 @@ type repair struct {
 	noteRisks func(ctx context.Context, group *rheo.Group, events []rheo.Event) error
 	// result is the success message's format string, which takes the event count, the stream and the group.
 	result string
-	field  string // the JSON field for the number of changed events
+	// pausedResult replaces result if a pause holds back the events. It is empty if the command delivers nothing.
+	pausedResult string
+	field        string // the JSON field for the number of changed events
 
-	ids, keys *[]string    // the values of --id and --key
-	filter    *rheo.Filter // nil if the command takes no event filter
+	ids, keys *[]string         // the values of --id and --key
+	filter    *rheo.Filter      // nil if the command takes no event filter
+	pending   *pendingSelection // nil if the command doesn't select pending events
 	find      func(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error]
 	// noteSelection prints notes about what find has selected, before anything changes. Optional.
 	noteSelection func(args []string)
@@ -78,11 +81,14 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 			if n == 0 {
 				a.notePatterns(*r.keys)
 			}
+			if n == 0 && r.pending != nil {
+				a.explainNoPending(ctx, group, r.pending)
+			}
 			result := map[string]any{"stream": args[0], "group": args[1], r.field: n}
 			if r.addFields != nil {
 				r.addFields(ctx, group, result)
 			}
-			err = a.printResult(result, r.result, countOf(n, r.thing), args[0], args[1])
+			err = a.printRepaired(ctx, group, r, events, result, n)
 			if err != nil || r.explainRest == nil {
 				return err
 			}
@@ -93,6 +99,18 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 		addConfirm(cmd, &confirmed)
 	}
 	return a.refuseEmptyFlags(cmd)
+}
+
+func (a *app) printRepaired(ctx context.Context, group *rheo.Group, r *repair, events []rheo.Event, result map[string]any, n int64) error {
+	format := r.result
+	if r.pausedResult != "" {
+		pauses := readPauses(ctx, group).OfKeys(append(listKeys(events), *r.keys...)...)
+		if !pauses.IsEmpty() {
+			format = r.pausedResult
+		}
+		defer a.notePauses(group, pauses)
+	}
+	return a.printResult(result, format, countOf(n, r.thing), group.Stream().Name(), group.Name())
 }
 
 // changeInSteps runs change with a progress bar. total is countOnly if the number of events is unknown. If change fails
@@ -194,13 +212,15 @@ const retryNowHelp = `Makes events due immediately if they are waiting for a ret
 an open circuit breaker. Their attempt counts are not reset. Use it when the
 cause is fixed. Without flags, it applies to all such events of the group.
 
-With --key alone, it also lifts any throttle that a handler has put on that key.`
+With --key alone, it also lifts any throttle that a handler has put on that key.
+It ends no pause, so the events of a paused group or key still have to wait.`
 
 func (a *app) newRetryNowCommand() *cobra.Command {
 	var filter pendingSelection
 	cmd := a.newRepairCommand("retry-now", "Retry events now, whatever their backoff or circuit breaker", &repair{
 		thing: "event", result: "%s of stream %s will be delivered to group %s at once", field: "retried",
-		ids: &filter.ids, keys: &filter.keys, find: filter.findDelayed,
+		pausedResult: "skipped the backoff of %s of stream %s in group %s",
+		ids:          &filter.ids, keys: &filter.keys, pending: &filter, find: filter.findDelayed,
 		change: func(ctx context.Context, c *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
 			if filter.isEmpty() {
 				return group.RetryNow(ctx)

@@ -78,6 +78,9 @@ func (a *app) replayEvents(ctx context.Context, group *rheo.Group, filter rheo.F
 		a.notePatterns(filter.Keys)
 		a.explainNoMatch(ctx, stream, filter)
 	}
+	if n > 0 {
+		defer a.notePauses(group, readPauses(ctx, group).Delaying(filter.Keys...))
+	}
 	text := fmt.Sprintf("%s of stream %s will be delivered to group %s again", countOf(n, "event"), stream.Name(), group.Name())
 	switch {
 	case jobsErr != nil:

@@ -60,6 +60,9 @@ func (a *app) replaySkipped(ctx context.Context, group *rheo.Group, confirmed bo
 			return err
 		}
 	}
+	if result.Replayed > 0 {
+		defer a.notePauses(group, readPauses(ctx, group))
+	}
 	return a.printResult(result, "%s of stream %s will be delivered to group %s", countOf(result.Replayed, "skipped event"), info.Stream, info.Name)
 }
 

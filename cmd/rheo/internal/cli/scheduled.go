@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"math"
 	"time"
 
@@ -33,7 +34,10 @@ func (a *app) newScheduledCommand() *cobra.Command {
 			return a.withStore(ctx, func(c *connection) error {
 				stream := c.Stream(args[0])
 				if !appendsDue {
-					return printEvents(a, stream.Scheduled(ctx, filter), limit, "scheduled events", (*eventPrinter).printScheduled)
+					find := func(f rheo.Filter) iter.Seq2[rheo.ScheduledEvent, error] { return stream.Scheduled(ctx, f) }
+					return printOrExplain(a, find(filter), limit, "scheduled events", (*eventPrinter).printScheduled, func() {
+						noteRespelled(a, "scheduled event", filter, find)
+					})
 				}
 				if _, err := stream.Info(ctx); err != nil {
 					return err
@@ -50,7 +54,7 @@ func (a *app) newScheduledCommand() *cobra.Command {
   rheo scheduled users --limit 10 --watch`
 	addInt(cmd, &limit, "limit", 0, 1, math.MaxInt, "show at most this many")
 	cmd.Flags().BoolVar(&appendsDue, "append-due", false, "append the events that are due, for a stream without consumers")
-	addFilter(cmd, &filter)
+	addScheduledFilter(cmd, &filter)
 	return cmd
 }
 

@@ -53,25 +53,49 @@ func (f durationFlag) Set(s string) error {
 	return fmt.Errorf("must be a duration from %s to %s, such as %s", formatLimit(f.low), formatLimit(f.high), strings.Join(examples, ", "))
 }
 
-type timeFlag struct{ to *time.Time }
+// period is a pair of flags such as --since and --before. They are resolved together, because the day that a time of
+// day means can depend on the other end.
+type period struct {
+	since, before *time.Time
+	isAhead       bool // a time of day means its next occurrence
+	refusesZero   bool
 
-func (timeFlag) String() string { return "" }
-func (timeFlag) Type() string   { return "TIME" }
-
-func (f timeFlag) Set(s string) (err error) {
-	*f.to, err = parseTime(s)
-	return err
+	start, end times.Bound
 }
 
-// newNonZeroTimeFlag refuses the zero time, which would count as no limit and select everything.
+func (p *period) sinceFlag() textFlag  { return p.newFlag(&p.start) }
+func (p *period) beforeFlag() textFlag { return p.newFlag(&p.end) }
+
+func (p *period) newFlag(bound *times.Bound) textFlag {
+	parse := parseTime
+	if p.refusesZero {
+		parse = parseNonZeroTime
+	}
+	return textFlag{"TIME", func(text string) error {
+		t, err := parse(text)
+		if err != nil {
+			return err
+		}
+		*bound = times.Bound{Text: text, Time: t}
+		*p.since, *p.before = times.ResolvePeriod(p.start, p.end, time.Now(), p.isAhead)
+		return nil
+	}}
+}
+
 func newNonZeroTimeFlag(to *time.Time) textFlag {
 	return textFlag{"TIME", func(text string) (err error) {
-		*to, err = parseTime(text)
-		if err == nil && to.IsZero() {
-			return errors.New("must be a time such as 2018-02-01, or 1h for an hour ago")
-		}
+		*to, err = parseNonZeroTime(text)
 		return err
 	}}
+}
+
+// parseNonZeroTime refuses the zero time, which would count as no limit and select everything.
+func parseNonZeroTime(text string) (time.Time, error) {
+	t, err := parseTime(text)
+	if err == nil && t.IsZero() {
+		return t, errors.New("must be a time such as 2018-02-01, or 1h for an hour ago")
+	}
+	return t, err
 }
 
 // parseTime parses a time flag. A duration means that long ago.

@@ -82,6 +82,9 @@ func (a *app) traceEvents(ctx context.Context, client *rheo.Client, text string,
 	}
 	if err == nil && len(trace.Events) == 0 && len(trace.Scheduled) == 0 {
 		err = fmt.Errorf("found no event with the ID, the key or the correlation ID %q", text)
+		if bare := strings.TrimSpace(text); bare != text && bare != "" {
+			a.suggest("The text begins or ends with a space. To search without it", "trace", []string{bare})
+		}
 		return a.pointToJobs(ctx, client, text, err)
 	}
 	return err

@@ -77,6 +77,10 @@ func (w *waitReports) printIfIdle(ctx context.Context, group *rheo.Group, consum
 func (w *waitReports) describeWait(ctx context.Context, group *rheo.Group) (text string, until time.Time) {
 	var waiting, held int
 	var next, other *rheo.PendingEvent
+	pauses := readPauses(ctx, group)
+	if pauses.Group == rheo.LimitPause { // the consumer logs that, and no retry comes before the pause ends
+		return "", time.Time{}
+	}
 	for event, err := range group.Pending(ctx) {
 		switch {
 		case err != nil || event.Until.IsZero() && w.includesPartition(event.Partition):
@@ -85,6 +89,7 @@ func (w *waitReports) describeWait(ctx context.Context, group *rheo.Group) (text
 		case event.Consumer != "":
 			held++
 			other = &event
+		case pauses.HasPausedKey(event.Key): // its retry may be due long before the pause ends
 		default:
 			waiting++
 			if next == nil || event.Until.Before(next.Until) {
