@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/reasons"
 	"github.com/rheo-go/rheo/internal/rheohook"
 )
 
@@ -71,14 +73,14 @@ var actions = map[string]action{
 	},
 	retryNow: {
 		Name: retryNow, Verb: "Retry", When: " now", Past: "will be retried immediately", Thing: "event", Delivers: true, Missed: missedRetry,
-		Explain: "%s will retry them immediately instead of waiting for their backoff. Their attempt counts are not reset. " +
+		Explain: "This skips the rest of their backoff in %s. Their attempt counts are not reset. " +
 			"This includes events that a circuit breaker has deferred, but not those of paused or throttled keys.",
 		concerns: (*Dashboard).listRetryable, run: retryEvents,
 	},
 	giveUp: {
 		Name: giveUp, Verb: "Give up on", Past: "given up", Thing: "event", IsFinal: true,
 		Explain: "They become dead letters of %s and are not retried until you redrive them. " +
-			"If the group is ordered, later events continue without them. Other groups are not affected.",
+			"If the group is ordered, later events no longer wait for them. Other groups are not affected.",
 		Missed:   "Such an event has begun its next attempt since the count. If it fails again, you can give up on it while it is waiting.",
 		concerns: (*Dashboard).listFailed, run: giveUpEvents,
 	},
@@ -173,6 +175,9 @@ func offerTrial(g *rheo.GroupInfo, s selection, trial position) offer {
 
 // offerRetryNow returns no button if none of the group's pending events would be retried.
 func (v *view) offerRetryNow(g *rheo.GroupInfo, pending []pendingEvent, limits []rheo.Limit) []offer {
+	if reasons.FindPauses(g, limits, time.Now()).Group != "" {
+		return nil
+	}
 	id := groupID{g.Stream, g.Name}
 	isRetryable := v.checkRetryable(g, limits)
 	var chosen []failure

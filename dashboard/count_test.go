@@ -178,7 +178,7 @@ func TestRetryLeavesOutPausedKeys(t *testing.T) {
 		b.expectReply(b.press("pause-key?"+ofBilling, "key=ann+"), http.StatusBadRequest, "began or ended with a space")
 		b.see(billingPage, "Retry 3 now…")
 		b.see(b.press("pause-key?"+ofBilling, "key=ann").Header().Get("Location"), "Retry 1 now…")
-		b.see("confirm?action=retry-key&key=ann&"+ofBilling, "The key is paused")
+		b.see("confirm?action=retry-key&key=ann&"+ofBilling, "The key &#34;ann&#34; is paused")
 		b.press("pause?"+ofBilling, "")
 		b.see(b.press("retry-now?"+ofBilling, "").Header().Get("Location"), "1 event will be retried immediately. The group is paused")
 	})

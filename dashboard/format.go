@@ -118,7 +118,7 @@ func formatTimeOfDay(t time.Time, today string) string {
 var shownTime = regexp.MustCompile(`^(\pL+|\d\d? \pL+)??,? ?(\d\d?:\d\d(?::\d\d)?)?$`)
 
 // parseShownTime reads a time that a page has printed without its year, such as "20:36:20", "yesterday, 09:30" or
-// "4 Jan 23:58". A day without a time means its start.
+// "4 Jan 23:58". A day without a time means its start, and a time without a day is placed on today.
 func parseShownTime(text string, now time.Time) (t time.Time, ok bool) {
 	m := shownTime.FindStringSubmatch(strings.Join(strings.Fields(text), " "))
 	if len(m) == 0 || m[1]+m[2] == "" {
@@ -130,7 +130,11 @@ func parseShownTime(text string, now time.Time) (t time.Time, ok bool) {
 	}
 	clock, err := time.Parse(layout, cmp.Or(m[2], "00:00"))
 	day, ok := parseShownDay(strings.ToLower(m[1]), now)
-	return time.Date(day.Year(), day.Month(), day.Day(), clock.Hour(), clock.Minute(), clock.Second(), 0, now.Location()), ok && err == nil
+	t = time.Date(day.Year(), day.Month(), day.Day(), clock.Hour(), clock.Minute(), clock.Second(), 0, now.Location())
+	if strings.EqualFold(m[1], now.Weekday().String()) && t.After(now) { // a weekday means its latest occurrence too
+		t = t.AddDate(0, 0, -7)
+	}
+	return t, ok && err == nil
 }
 
 func parseShownDay(text string, now time.Time) (day time.Time, ok bool) {

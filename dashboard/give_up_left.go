@@ -15,12 +15,16 @@ func (v *view) describeLeft(ctx context.Context, id groupID, key string) string 
 		return ""
 	}
 	text := " " + left.String()
+	pauses := v.readPauses(ctx, &info)
 	switch {
 	case left.NotReached+left.Pending == 0 && !left.IsPartial:
 	case info.Config.Ordering == rheo.OrderingPartition: // pausing the key would block its whole partition
 		text += " To purge them, run rheo give-up with --key, which prints the steps for this group."
+	case pauses.HasPausedKey(key):
+		text += " To purge them, keep the key paused, and give up on it again until none is left." + formatPauses(pauses.OfGroup())
 	default:
 		text += " To purge them, pause the key while the group keeps running. Give up on the key again until none is left, and only then resume it."
+		text += formatPauses(pauses.OfGroup())
 	}
 	if left.Scheduled > 0 {
 		text += " Scheduled events are delivered when they are due, unless you cancel them."

@@ -218,6 +218,9 @@ func (v *view) serveJobAction(ctx context.Context, w http.ResponseWriter, r *htt
 	if outcome.Changed > 0 && a == &retryJobs && v.hasWaitingJobs(ctx, filter) {
 		notes = append(notes, waitingAgain)
 	}
+	if outcome.Changed > 0 && a == &retryJobs {
+		notes = append(notes, v.describeJobPauses(ctx, filter)...)
+	}
 	left := describeSkipped(outcome.Skipped, gone)
 	if len(left) > 0 {
 		v.serveReport(w, r, http.StatusOK, &reportPage{Title: a.describe(outcome.Changed), Texts: append(left, notes...), Back: s.returnURL()})
@@ -225,6 +228,30 @@ func (v *view) serveJobAction(ctx context.Context, w http.ResponseWriter, r *htt
 	}
 	next, q := s.returnPage()
 	v.serveSuccess(w, r, t, strings.TrimSpace(a.describe(outcome.Changed)+". "+strings.Join(notes, " ")), next, q)
+}
+
+// describeJobPauses names the pauses that hold back the queued jobs among those that the filter selects. It goes by the
+// first page of those jobs, and ignores errors.
+func (v *view) describeJobPauses(ctx context.Context, filter jobs.Filter) (notes []string) {
+	const pageSize = 1000
+	filter.Statuses = []jobs.Status{jobs.Queued}
+	records, _, _ := v.admin.Page(ctx, filter, "", pageSize)
+	keys := make(map[groupID][]string)
+	for i := range records {
+		id := groupID{records[i].Stream, records[i].Group}
+		keys[id] = append(keys[id], records[i].Key)
+	}
+	for id := range keys {
+		g, err := v.group(id).Info(ctx)
+		if err != nil {
+			continue
+		}
+		if text := formatPauses(v.readPauses(ctx, &g).Delaying(keys[id]...)); text != "" {
+			notes = append(notes, id.String()+":"+text)
+		}
+	}
+	slices.Sort(notes)
+	return notes
 }
 
 // planCountedJobs selects those of the form's jobs that still match. gone is the number of the others.

@@ -42,6 +42,7 @@ type jobsPage struct {
 	// First and Next are the URLs of other pages of the list, or "".
 	First, Next string
 	Hint        string // a likely reason why nothing matches
+	Hints       []hint
 	Command     string
 
 	Actions   []offer
@@ -200,6 +201,9 @@ func (v *view) listJobs(ctx context.Context, page *jobsPage) error {
 	}
 	if len(records) == 0 {
 		page.Hint = page.Search.explainNumbers()
+	}
+	if len(records) == 0 && cursor == "" {
+		page.Hints = v.explainNoJobs(ctx, &page.Search)
 	}
 	return nil
 }

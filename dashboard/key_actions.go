@@ -48,7 +48,7 @@ var (
 	retryKeyAction = action{
 		Name: retryKey, Verb: "Retry", When: " now", Past: "will be retried immediately", Thing: "event", Delivers: true, Missed: missedRetry,
 		concerns: (*Dashboard).listDelayedOfKey, run: retryEvents,
-		Explain: "%s will retry this key's events immediately, skipping any backoff, circuit breaker or throttle. Their attempt counts are not reset.",
+		Explain: "This skips any backoff, circuit breaker or throttle for this key's events in %s. Their attempt counts are not reset.",
 	}
 	giveUpKeyAction = action{
 		Name: giveUpKey, Verb: "Give up on", Past: "given up", Thing: "event", IsFinal: true,
@@ -171,7 +171,7 @@ func (v *view) explainKeyAction(ctx context.Context, page *confirmPage, a action
 	}
 	current, err := findKeyLimit(ctx, v.group(v.groupID()), key)
 	if current.Kind == rheo.LimitPause {
-		page.Text += keyIsPaused
+		page.Text += formatPauses(v.readPauses(ctx, g).OfKeys(key).WithoutGroup())
 	}
 	if current.Kind == rheo.LimitThrottle || len(chosen) == 0 { // only this form of the command ends a throttle
 		page.Command = v.keyCommand(a, g, key)
@@ -181,8 +181,6 @@ func (v *view) explainKeyAction(ctx context.Context, page *confirmPage, a action
 	}
 	return err
 }
-
-const keyIsPaused = " The key is paused, so its events wait until you resume it."
 
 // runKeyAction retries or gives up on the counted events of a key.
 func (v *view) runKeyAction(ctx context.Context, a action, g *rheo.GroupInfo, s *selection, form url.Values) (outcome, error) {
@@ -208,8 +206,13 @@ func (v *view) runKeyAction(ctx context.Context, a action, g *rheo.GroupInfo, s 
 	case result.counted == 0:
 		result.message = "Nothing was changed, because the key was not throttled."
 	}
-	if current, _ := findKeyLimit(ctx, group, s.Search.Key); current.Kind == rheo.LimitPause {
-		result.more += keyIsPaused
+	pauses := v.readPauses(ctx, g).OfKeys(s.Search.Key)
+	if !pauses.IsEmpty() && result.done > 0 {
+		result.message = describeSkippedBackoff(result.done)
 	}
+	if result.done > 0 { // perform adds the pause of the whole group
+		pauses = pauses.WithoutGroup()
+	}
+	result.more += formatPauses(pauses)
 	return result, nil
 }

@@ -92,7 +92,10 @@ func mergeKeys(limits []limitRow, failing []failingRow, busy []*pendingEvent) (r
 	for _, f := range failing {
 		row := findOrAdd(f.Field, f.Value)
 		row.Failing = &f
-		row.addOffers(f.Offers)
+		// A paused key keeps the buttons of its pause, because a retry would deliver nothing.
+		if !slices.ContainsFunc(row.Limits, func(l limitRow) bool { return l.Kind == rheo.LimitPause }) {
+			row.addOffers(f.Offers)
+		}
 	}
 	for _, e := range busy {
 		findOrAdd("key", e.Key).First = e

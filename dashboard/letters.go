@@ -22,6 +22,7 @@ type lettersPage struct {
 	Warning string
 	Form    letterForm
 	Others  []link // other groups with matches
+	Hints   []hint
 	Actions []offer
 	Rows    []shownFailure
 	Pager   pager
@@ -38,9 +39,7 @@ func (v *view) loadLetters(ctx context.Context) (any, error) {
 		page.Title = "Search dead letters"
 		return page, nil
 	}
-	groups, err := v.findLetters(ctx, func(ctx context.Context, g *rheo.GroupInfo) (foundLetters, error) {
-		return v.deadLetters(ctx, groupID{g.Stream, g.Name}, &s.Search)
-	})
+	groups, err := v.searchLetters(ctx, &s.Search)
 	if err != nil {
 		return nil, err
 	}
@@ -63,6 +62,7 @@ func (v *view) loadLetters(ctx context.Context) (any, error) {
 		}
 	}
 	if letters == nil {
+		page.Hints = v.explainNoLetters(ctx, page.Form.selection)
 		return page, nil
 	}
 	sortLastFirst(letters)
@@ -76,6 +76,12 @@ func (v *view) loadLetters(ctx context.Context) (any, error) {
 	page.Actions = v.offerRepairs(s, letters)
 	dropInexactCommands(page.Actions, page.groupID, groups)
 	return page, nil
+}
+
+func (v *view) searchLetters(ctx context.Context, s *search) ([]groupLetters, error) {
+	return v.findLetters(ctx, func(ctx context.Context, g *rheo.GroupInfo) (foundLetters, error) {
+		return v.deadLetters(ctx, groupID{g.Stream, g.Name}, s)
+	})
 }
 
 // listLetters fills in the rows, the pager and the selected event. It shows the page that has the event named in the

@@ -110,3 +110,21 @@ func TestPeriodOfFailureWithHiddenPayloads(t *testing.T) {
 		b.see("letters?failed-since=1h&field=payload.total&op=%3D&value=1", "5 of 15 dead letters")
 	})
 }
+
+func TestTimeOfDayMeansItsLatestOccurrence(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		b.allowScheduling()
+		b.pass(time.Until(must(parseTime("today, 06:00")).AddDate(0, 0, 1)))
+		group := b.failInThreeHours() // at about 06:00, 07:00 and 08:00
+		b.see("letters?failed-before=23:30", "No dead letter matches")
+		b.see("letters?failed-before="+time.Now().Weekday().String()+",+23:30", "No dead letter matches")
+		b.see("letters?failed-before=06:30", "5 of 15")
+		lastNight := must(parseTime("yesterday, 23:30")).UTC().Format(time.RFC3339)
+		b.see(findLink(b.see("letters?failed-since=23:30"), "Discard 15…"), "--failed-since "+lastNight)
+		b.see("letters?failed-since=06:30&failed-before=17:00", "10 of 15")
+
+		must(group.Stream().Schedule(b.Context(), rheo.ScheduledEvent{Event: rheo.Event{Key: "ann"}, At: time.Now().Add(time.Hour)}))
+		b.see("scheduled?stream=orders&before=23:30", "<bdi>ann<")
+		b.see("scheduled?stream=orders&since=23:30", "No scheduled event matches")
+	})
+}

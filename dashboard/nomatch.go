@@ -13,22 +13,28 @@ import (
 // have text. This file repeats the search with each of package respell's guesses.
 
 type hint struct {
-	Finding string // follows "Some events have"
+	Things  string // what the list has, such as "dead letters"
+	Finding string // follows "Some dead letters have"
 	URL     string // the corrected search, if there is one
 }
 
-// explainNoMatch ignores errors, because a hint is not worth failing for.
-func (v *view) explainNoMatch(ctx context.Context, page *streamPage) (hints []hint) {
+// An emptyList is a list in which a search has found nothing.
+type emptyList struct {
+	things string
+	// hasMatch ignores errors, because a hint is not worth failing for.
+	hasMatch func(ctx context.Context, s *search) bool
+	urlOf    func(s *search) string
+}
+
+func (l emptyList) explain(ctx context.Context, s *search) (hints []hint) {
 	const most = 4 // each guess may scan the log
 	ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
 	defer cancel()
-	guesses := page.Search.respell()
-	for _, guess := range guesses[:min(len(guesses), most)] {
-		found, _ := v.findNewest(ctx, &page.Info, &guess.search, page.Columns, nil)
-		if len(found.rows) > 0 {
-			h := hint{Finding: guess.Finding}
+	for _, guess := range takeFirst(s.respell(), most) {
+		if l.hasMatch(ctx, &guess.search) {
+			h := hint{Things: l.things, Finding: guess.Finding}
 			if guess.IsReplacement {
-				h.URL = (&streamPage{Title: page.Title, Search: guess.search, Columns: page.Columns}).urlOf(listPlace{})
+				h.URL = l.urlOf(&guess.search)
 			}
 			hints = append(hints, h)
 		}
@@ -37,6 +43,80 @@ func (v *view) explainNoMatch(ctx context.Context, page *streamPage) (hints []hi
 		}
 	}
 	return hints
+}
+
+func (v *view) explainNoMatch(ctx context.Context, page *streamPage) []hint {
+	return emptyList{
+		things: "events",
+		hasMatch: func(ctx context.Context, s *search) bool {
+			found, _ := v.findNewest(ctx, &page.Info, s, page.Columns, nil)
+			return len(found.rows) > 0
+		},
+		urlOf: func(s *search) string {
+			return (&streamPage{Title: page.Title, Search: *s, Columns: page.Columns}).urlOf(listPlace{})
+		},
+	}.explain(ctx, &page.Search)
+}
+
+func (v *view) explainNoLetters(ctx context.Context, chosen selection) []hint {
+	return emptyList{
+		things: "dead letters",
+		hasMatch: func(ctx context.Context, s *search) bool {
+			groups, _ := v.searchLetters(ctx, s)
+			return slices.ContainsFunc(groups, func(g groupLetters) bool { return len(chosen.filter(g.failures)) > 0 })
+		},
+		urlOf: func(s *search) string {
+			corrected := chosen
+			corrected.Search = *s
+			return "letters?" + corrected.query().Encode()
+		},
+	}.explain(ctx, &chosen.Search)
+}
+
+func (v *view) explainNoJobs(ctx context.Context, chosen *jobSearch) []hint {
+	correct := func(s *search) *jobSearch {
+		corrected := *chosen
+		corrected.search = *s
+		return &corrected
+	}
+	return emptyList{
+		things: "jobs",
+		hasMatch: func(ctx context.Context, s *search) bool {
+			found, _, _ := v.findJobs(ctx, correct(s), "")
+			return len(found) > 0
+		},
+		urlOf: func(s *search) string { return correct(s).url("jobs") },
+	}.explain(ctx, &chosen.search)
+}
+
+func (v *view) explainNoScheduled(ctx context.Context, page *scheduledPage) []hint {
+	return emptyList{
+		things: "scheduled events",
+		hasMatch: func(ctx context.Context, s *search) bool {
+			rows, _ := v.readScheduled(ctx, &scheduledPage{Stream: page.Stream, Name: page.Name, Search: *s}, 0, "")
+			return len(rows) > 0
+		},
+		urlOf: func(s *search) string {
+			q := s.query(page.Stream)
+			q.Set("name", page.Name)
+			return "scheduled?" + q.Encode()
+		},
+	}.explain(ctx, &page.Search)
+}
+
+func (v *view) explainNoReplay(ctx context.Context, page *replayPage) []hint {
+	return emptyList{
+		things: "events",
+		hasMatch: func(ctx context.Context, s *search) bool {
+			filter, err := v.parseReplay(s)
+			if err != nil {
+				return false
+			}
+			found, _ := rheo.Collect(v.client.Stream(page.Stream).Query(ctx, filter, &rheo.QueryOptions{Limit: 1}))
+			return len(found) > 0
+		},
+		urlOf: func(s *search) string { return linkReplay(page.Group, s.query(page.Stream)).URL },
+	}.explain(ctx, &page.Search)
 }
 
 // A guessedSearch differs from the user's search in one value.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/reasons"
 	"github.com/rheo-go/rheo/internal/times"
 )
 
@@ -89,10 +90,12 @@ func (v *view) runPause(ctx context.Context, a action, g *rheo.GroupInfo, form u
 	}
 	switch a.Name {
 	case resume:
+		result.more = formatPauses(v.readPauses(ctx, g).WithoutGroup())
 		err = group.Resume(ctx)
 	case pause:
 		err = group.Pause(ctx, reason, until)
 	case resumeKey:
+		result.more = formatPauses(v.readPauses(ctx, g).OfGroup())
 		return result, group.ResumeKey(ctx, key)
 	case pauseKey:
 		return result, group.PauseKey(ctx, key, reason, until)
@@ -125,4 +128,21 @@ func (v *view) parsePause(form url.Values) (reason string, until time.Time, err 
 		reason = why + " (" + v.User + ")"
 	}
 	return formatLine(reason), until, nil
+}
+
+func (v *view) readPauses(ctx context.Context, g *rheo.GroupInfo) reasons.Pauses {
+	return reasons.ReadPauses(ctx, v.group(groupID{g.Stream, g.Name}), g)
+}
+
+// formatPauses returns sentences that start with a space, for appending, or "" if there are no pauses.
+func formatPauses(p reasons.Pauses) string {
+	if p.IsEmpty() {
+		return ""
+	}
+	return " " + formatLine(p.String())
+}
+
+// describeSkippedBackoff is the result of a retry that a pause holds back.
+func describeSkippedBackoff(events int) string {
+	return "The backoff of " + countOf(events, "event") + " was skipped."
 }

@@ -37,6 +37,7 @@ type replayPage struct {
 	Count     int64
 	IsMore    bool // counting timed out, so Count is a lower bound
 	Notes     []string
+	Hints     []hint
 	IsChanged bool
 	URL       string
 	Command   string
@@ -76,8 +77,9 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 		return nil, err
 	}
 	page.Notes = explainReplay(g, isEndless)
-	if note := v.describePause(ctx, actions[replay], g); note != "" {
-		page.Notes = append(page.Notes, note)
+	pauses := v.readPauses(ctx, g).Delaying(filter.Keys...)
+	if !pauses.IsEmpty() {
+		page.Notes = append(page.Notes, pauses.String())
 	}
 	retained, err := v.client.Stream(id.Stream).RetainedSince(ctx)
 	if err != nil {
@@ -103,6 +105,9 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 			eventIDs = append(eventIDs, e.ID)
 		}
 	})
+	if err == nil && page.Count == 0 {
+		page.Hints = v.explainNoReplay(ctx, page)
+	}
 	ended := fixed
 	if endsNow && !hasFuture {
 		ended.Before = now.UTC().Format(time.RFC3339Nano)
@@ -287,5 +292,8 @@ func (v *view) runReplay(ctx context.Context, g *rheo.GroupInfo, form url.Values
 	}
 	n, err := v.group(groupID{g.Stream, g.Name}).Replay(ctx, filter)
 	result.done = int(n)
+	if n > 0 { // perform adds the pause of the whole group
+		result.more = formatPauses(v.readPauses(ctx, g).Delaying(filter.Keys...).WithoutGroup())
+	}
 	return result, err
 }

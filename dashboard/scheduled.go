@@ -18,6 +18,7 @@ type scheduledPage struct {
 	Search        search
 	Name          string // the form's field besides those of Search
 	Rows          []scheduledRow
+	Hints         []hint
 	Pager         pager
 	Jobs          map[string]jobLink // by the event's ID
 	JobsWarning   string
@@ -54,6 +55,7 @@ func (d *Dashboard) readScheduleInfo(ctx context.Context, stream string) (schedu
 
 func (v *view) loadScheduled(ctx context.Context) (any, error) {
 	page := &scheduledPage{Title: "No scheduled events", Stream: v.Query.Get("stream"), Search: parseSearch(v.Query), Name: v.Query.Get("name")}
+	page.Search.isAhead = true
 	var err error
 	page.Info, err = v.readScheduleInfo(ctx, page.Stream)
 	if err != nil || page.Info.Waiting == 0 {
@@ -77,6 +79,9 @@ func (v *view) loadScheduled(ctx context.Context) (any, error) {
 	page.Rows, err = share(ctx, v.Dashboard, pageURL(current), func(ctx context.Context, _ []scheduledRow) ([]scheduledRow, error) {
 		return v.readScheduled(ctx, page, skipped, q.Encode())
 	})
+	if err == nil && len(page.Rows) == 0 && current == 1 {
+		page.Hints = v.explainNoScheduled(ctx, page)
+	}
 	if current > 1 {
 		page.Pager.First = pageURL(1)
 		page.Pager.Previous = pageURL(current - 1)

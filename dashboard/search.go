@@ -24,6 +24,8 @@ type search struct {
 	// The remaining fields are only for dead letters.
 	Error                     string // a substring of the error
 	FailedSince, FailedBefore string
+
+	isAhead bool // the search is for scheduled events, so a time of day means its next occurrence
 }
 
 type condition struct{ Field, Op, Value string }
@@ -81,6 +83,7 @@ func (s *search) query(stream string) url.Values {
 
 func (s *search) filter() (rheo.Filter, error) {
 	var f rheo.Filter
+	fixed := s.withFixedTimes()
 	err := cmp.Or(checkText("type", s.Type), checkText("key", s.Key))
 	if err != nil {
 		return f, err
@@ -91,19 +94,19 @@ func (s *search) filter() (rheo.Filter, error) {
 	if s.Key != "" {
 		f.Keys = []string{s.Key}
 	}
-	if f.Since, err = parseTime(s.Since); err != nil {
+	if f.Since, err = parseTime(fixed.Since); err != nil {
 		return f, err
 	}
-	if f.Before, err = parseTime(s.Before); err != nil {
+	if f.Before, err = parseTime(fixed.Before); err != nil {
 		return f, err
 	}
-	if f.FailedSince, err = parseTime(s.FailedSince); err != nil {
+	if f.FailedSince, err = parseTime(fixed.FailedSince); err != nil {
 		return f, err
 	}
-	if f.FailedBefore, err = parseTime(s.FailedBefore); err != nil {
+	if f.FailedBefore, err = parseTime(fixed.FailedBefore); err != nil {
 		return f, err
 	}
-	for _, c := range s.Conditions {
+	for _, c := range fixed.Conditions {
 		parsed, _, err := c.parse()
 		if err != nil {
 			return f, err
@@ -116,22 +119,26 @@ func (s *search) filter() (rheo.Filter, error) {
 // withFixedTimes replaces relative times such as "24h" with absolute ones, so that an action applies to the events that
 // its confirmation page counted.
 func (s *search) withFixedTimes() search {
-	fix := func(text *string) {
-		if t, err := parseTime(*text); err == nil && !t.IsZero() {
+	now := time.Now()
+	fix := func(text *string, t time.Time) {
+		if !t.IsZero() {
 			*text = t.UTC().Format(time.RFC3339Nano)
 		}
 	}
+	fixPeriod := func(since, before *string) {
+		start, end := times.ResolvePeriod(parseBound(*since), parseBound(*before), now, s.isAhead)
+		fix(since, start)
+		fix(before, end)
+	}
 	fixed := *s
-	fix(&fixed.Since)
-	fix(&fixed.Before)
-	fix(&fixed.FailedSince)
-	fix(&fixed.FailedBefore)
+	fixPeriod(&fixed.Since, &fixed.Before)
+	fixPeriod(&fixed.FailedSince, &fixed.FailedBefore)
 	fixed.Conditions = slices.Clone(s.Conditions)
 	for i := range fixed.Conditions {
 		if c := &fixed.Conditions[i]; c.Field == "timestamp" {
 			words := c.splitValue()
 			for j := range words {
-				fix(&words[j])
+				fix(&words[j], parseBound(words[j]).Resolve(now, s.isAhead))
 			}
 			c.Value = strings.Join(words, ",")
 		}
@@ -230,7 +237,17 @@ func parseWord(word string, isText bool) any {
 	return value
 }
 
-// parseTime parses a time, or a duration before now. It returns the zero time for empty input.
+// parseBound returns an open bound if the text is empty or invalid.
+func parseBound(text string) times.Bound {
+	t, err := parseTime(text)
+	if err != nil {
+		return times.Bound{}
+	}
+	return times.Bound{Text: text, Time: t}
+}
+
+// parseTime parses a time, or a duration before now. It returns the zero time for empty input. Which day a time of day
+// means depends on the rest of the search, so select events by the result of withFixedTimes.
 func parseTime(text string) (time.Time, error) {
 	text = strings.TrimSpace(text)
 	if text == "" {
@@ -256,16 +273,18 @@ func (s *search) flags() []string {
 			flags = append(flags, f[0], f[1])
 		}
 	}
-	for _, f := range [][2]string{{"--since", s.Since}, {"--before", s.Before}, {"--failed-since", s.FailedSince}, {"--failed-before", s.FailedBefore}} {
-		if t, err := parseTime(f[1]); err == nil && !t.IsZero() {
-			text := f[1]
-			if _, err := times.ParseDuration(text); err != nil || strings.Contains(text, ":") { // 20:36:20 is no duration here
-				text = t.UTC().Format(time.RFC3339Nano)
-			}
-			flags = append(flags, f[0], text)
+	fixed := s.withFixedTimes()
+	for _, name := range []string{"since", "before", "failed-since", "failed-before"} {
+		text := s.fields()[name]
+		if parseBound(text).Time.IsZero() {
+			continue
 		}
+		if _, err := times.ParseDuration(text); err != nil || strings.Contains(text, ":") { // 20:36:20 is no duration here
+			text = fixed.fields()[name]
+		}
+		flags = append(flags, "--"+name, text)
 	}
-	for _, c := range s.Conditions {
+	for _, c := range fixed.Conditions {
 		flags = append(flags, "--where", c.String())
 	}
 	return flags

@@ -61,10 +61,14 @@ func (v *view) loadStream(ctx context.Context) (any, error) {
 	}
 	page.Changed = describeLastChange(s.Config.Revision, s.LastChange)
 	page.Advice = "Let the group catch up, or delete it if nobody needs it."
-	if g := s.findGroup(s.HeldBy); g != nil && g.Paused != "" {
+	g := s.findGroup(s.HeldBy)
+	if g != nil && g.Paused != "" {
 		page.Advice = "The group is paused. Resume it, or delete it if nobody needs it."
 	} else if g != nil && g.Retrying > 0 && g.NotReached < s.Overdue {
 		page.Advice = "More than a tenth of the old events are waiting in this group. They will be removed once they are finished or given up."
+	}
+	if g != nil && g.Paused == "" {
+		page.Advice += formatPauses(v.readPauses(ctx, g))
 	}
 	if page.Scheduled, err = v.readScheduleInfo(ctx, name); err != nil {
 		return nil, err
