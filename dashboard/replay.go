@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/reasons"
 	"github.com/rheo-go/rheo/internal/rheohook"
 )
 
@@ -76,11 +77,7 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page.Notes = explainReplay(g, isEndless)
-	pauses := v.readPauses(ctx, g).Delaying(filter.Keys...)
-	if !pauses.IsEmpty() {
-		page.Notes = append(page.Notes, pauses.String())
-	}
+	page.Notes = explainReplay(g, isEndless, v.readPauses(ctx, g).Delaying(filter.Keys...))
 	retained, err := v.client.Stream(id.Stream).RetainedSince(ctx)
 	if err != nil {
 		return nil, err
@@ -153,12 +150,15 @@ func explainMissingCommand(startsInFuture bool) string {
 		"or because some have a time in the future. To get one, set an earlier end."
 }
 
-func explainReplay(g *rheo.GroupInfo, isEndless bool) (sentences []string) {
+func explainReplay(g *rheo.GroupInfo, isEndless bool, pauses reasons.Pauses) (sentences []string) {
 	switch {
 	case isEndless:
 		sentences = append(sentences, "To keep the order, the replay also includes any later matches that the group receives before you confirm.")
 	case isOrdered(&g.Config):
 		sentences = append(sentences, "The group is ordered, but later events are not replayed, so these can overwrite newer data.")
+	}
+	if !pauses.IsEmpty() {
+		sentences = append(sentences, formatLine(pauses.String()))
 	}
 	return sentences
 }

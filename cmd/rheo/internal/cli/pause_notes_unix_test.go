@@ -36,8 +36,11 @@ func TestCommandsNamePauses(t *testing.T) {
 	contains(t, s.run("give-up", "n", "g").stderr, annIsPaused)
 	contains(t, s.run("retry-now", "n", "g", "--key", "bob").stdout, "at once")
 	for _, command := range [][]string{
-		{"retry-now", "n", "g"}, {"retry-now", "n", "g", "--key", "ann"}, {"replay", "n", "g", "--since", "1h"},
-		{"group", "seek", "n", "g", "beginning", "--confirm"}, {"group", "resume", "n", "g"},
+		{"retry-now", "n", "g"},
+		{"retry-now", "n", "g", "--key", "ann"},
+		{"replay", "n", "g", "--since", "1h"},
+		{"group", "seek", "n", "g", "beginning", "--confirm"},
+		{"group", "resume", "n", "g"},
 	} {
 		r := s.run(command...)
 		contains(t, r.stderr, annIsPaused, "group resume n g --key ann")
