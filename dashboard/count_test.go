@@ -180,7 +180,7 @@ func TestRetryLeavesOutPausedKeys(t *testing.T) {
 		b.see(b.press("pause-key?"+ofBilling, "key=ann").Header().Get("Location"), "Retry 1 now…")
 		b.see("confirm?action=retry-key&key=ann&"+ofBilling, "The key &#34;ann&#34; is paused")
 		b.press("pause?"+ofBilling, "")
-		b.see(b.press("retry-now?"+ofBilling, "").Header().Get("Location"), "1 event will be retried immediately. The group is paused")
+		b.see(b.press("retry-now?"+ofBilling, "").Header().Get("Location"), "The backoff of 1 event was skipped. The group is paused")
 	})
 }
 

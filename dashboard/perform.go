@@ -124,7 +124,11 @@ func (v *view) perform(ctx context.Context, a action, s *selection, form url.Val
 	}
 	result.group = &g
 	if result.done > 0 {
-		result.more += v.describePause(ctx, a, &g)
+		note := v.describePause(ctx, a, &g)
+		result.more += note
+		if a.Name == retryNow && note != "" {
+			result.message = describeSkippedBackoff(result.done)
+		}
 	}
 	return result, err
 }
@@ -175,15 +179,5 @@ func (v *view) describePause(ctx context.Context, a action, g *rheo.GroupInfo) s
 	if !a.Delivers {
 		return ""
 	}
-	if g.Paused != "" {
-		return " The group is paused, so it gets nothing until the pause ends."
-	}
-	if !g.HasLimits {
-		return ""
-	}
-	limits, _ := v.group(groupID{g.Stream, g.Name}).Limits(ctx, 1) // only for this hint
-	if len(limits) > 0 && limits[0].Key == "" && limits[0].Kind == rheo.LimitThrottle {
-		return " A handler has throttled the group, so it gets nothing until the throttle ends or you resume it."
-	}
-	return ""
+	return formatPauses(v.readPauses(ctx, g).OfGroup())
 }
