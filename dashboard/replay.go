@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/reasons"
 	"github.com/rheo-go/rheo/internal/rheohook"
 )
 
@@ -37,6 +38,7 @@ type replayPage struct {
 	Count     int64
 	IsMore    bool // counting timed out, so Count is a lower bound
 	Notes     []string
+	Hints     []hint
 	IsChanged bool
 	URL       string
 	Command   string
@@ -75,10 +77,7 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	page.Notes = explainReplay(g, isEndless)
-	if note := v.describePause(ctx, actions[replay], g); note != "" {
-		page.Notes = append(page.Notes, note)
-	}
+	page.Notes = explainReplay(g, isEndless, v.readPauses(ctx, g).Delaying(filter.Keys...))
 	retained, err := v.client.Stream(id.Stream).RetainedSince(ctx)
 	if err != nil {
 		return nil, err
@@ -103,6 +102,9 @@ func (v *view) loadReplay(ctx context.Context) (any, error) {
 			eventIDs = append(eventIDs, e.ID)
 		}
 	})
+	if err == nil && page.Count == 0 {
+		page.Hints = v.explainNoReplay(ctx, page)
+	}
 	ended := fixed
 	if endsNow && !hasFuture {
 		ended.Before = now.UTC().Format(time.RFC3339Nano)
@@ -148,12 +150,15 @@ func explainMissingCommand(startsInFuture bool) string {
 		"or because some have a time in the future. To get one, set an earlier end."
 }
 
-func explainReplay(g *rheo.GroupInfo, isEndless bool) (sentences []string) {
+func explainReplay(g *rheo.GroupInfo, isEndless bool, pauses reasons.Pauses) (sentences []string) {
 	switch {
 	case isEndless:
 		sentences = append(sentences, "To keep the order, the replay also includes any later matches that the group receives before you confirm.")
 	case isOrdered(&g.Config):
 		sentences = append(sentences, "The group is ordered, but later events are not replayed, so these can overwrite newer data.")
+	}
+	if !pauses.IsEmpty() {
+		sentences = append(sentences, formatLine(pauses.String()))
 	}
 	return sentences
 }
@@ -287,5 +292,8 @@ func (v *view) runReplay(ctx context.Context, g *rheo.GroupInfo, form url.Values
 	}
 	n, err := v.group(groupID{g.Stream, g.Name}).Replay(ctx, filter)
 	result.done = int(n)
+	if n > 0 { // perform adds the pause of the whole group
+		result.more = formatPauses(v.readPauses(ctx, g).Delaying(filter.Keys...).WithoutGroup())
+	}
 	return result, err
 }
