@@ -94,10 +94,13 @@ func (a *appendRun) checkPosition(ctx context.Context, p *partitionAppend, first
 	if err != nil || overlapping == 0 {
 		return a.store.readError(ctx, err)
 	}
-	a.stream.forgetLog()
+	a.stream.commits.removeStream(a.stream.log)
 	_, err = log.DeleteOne(ctx, bson.D{{Key: "_id", Value: commitID(a.stream.log, p.partition, first)}, {Key: "token", Value: p.token}})
 	if err != nil {
 		return a.store.writeError(ctx, err)
+	}
+	if _, err := a.store.readLast(ctx, a.stream, p.partition); err != nil { // the cached end may be that of our commit
+		return err
 	}
 	return errTrimmedPast
 }

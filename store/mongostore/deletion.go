@@ -220,7 +220,7 @@ func (m *mongoStore) removeStream(ctx context.Context, d *deletion, maxSteps *in
 func (m *mongoStore) closePartitions(ctx context.Context, s *stream) error {
 	var delay backoff
 	for p := 0; p < len(s.lasts); {
-		err := m.readLast(ctx, s, p)
+		last, err := m.readLast(ctx, s, p)
 		if errors.Is(err, storeparts.ErrNoStream) {
 			p++ // already closed
 			continue
@@ -228,7 +228,7 @@ func (m *mongoStore) closePartitions(ctx context.Context, s *stream) error {
 		if err != nil {
 			return err
 		}
-		closing := newCommit(s.log, p, s.last(p)+1, []string{""}, []entry{{}})
+		closing := newCommit(s.log, p, last+1, []string{""}, []entry{{}})
 		closing.Last = closedLast
 		_, err = m.collections.log.InsertOne(ctx, closing)
 		if err != nil && !onlyDuplicates(err) && !m.mayHaveWritten(ctx, err) {

@@ -2,12 +2,15 @@ package mongostore
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
+
+	"github.com/rheo-go/rheo/internal/storeparts"
 )
 
 // This file reads where each partition ends, and caches the result in stream.lasts for all calls in the process.
@@ -61,7 +64,7 @@ func (m *mongoStore) readNewLasts(ctx context.Context, s *stream) error {
 	}
 	for p, last := range unconfirmed {
 		if last > 0 && err == nil {
-			err = m.readLast(ctx, s, p)
+			_, err = m.readLast(ctx, s, p)
 		}
 	}
 	return err
@@ -83,14 +86,14 @@ func (m *mongoStore) readAllLasts(ctx context.Context, s *stream) error {
 	for range min(parallel, len(s.lasts)) {
 		wg.Go(func() {
 			for p := int(next.Add(1)) - 1; p < len(s.lasts); p = int(next.Add(1)) - 1 {
-				errs[p] = m.readLast(ctx, s, p, s)
+				_, errs[p] = m.readLast(ctx, s, p, s)
 			}
 		})
 	}
 	wg.Wait()
 	for p, err := range errs {
 		if isPoolCleared(err) {
-			err = m.readLast(ctx, s, p, s)
+			_, err = m.readLast(ctx, s, p, s)
 		}
 		if err != nil {
 			return err
@@ -99,18 +102,34 @@ func (m *mongoStore) readAllLasts(ctx context.Context, s *stream) error {
 	return nil
 }
 
-// readLast refreshes the cached end of one partition. Pass s in withStaged too if its staged events must be moved first.
-func (m *mongoStore) readLast(ctx context.Context, s *stream, partition int, withStaged ...*stream) error {
+// readLast returns where one partition ends, and refreshes the cached end. Pass s in withStaged too if its staged events
+// must be moved first.
+func (m *mongoStore) readLast(ctx context.Context, s *stream, partition int, withStaged ...*stream) (last int64, err error) {
 	known := s.last(partition)
 	filter := bson.D{{Key: "stream", Value: s.log}, {Key: "partition", Value: partition}}
 	ends, err := readAll[commitEnd](ctx, m, m.newSortedLogRead(filter, bson.D{{Key: "last", Value: -1}}, 1, commitEndFields, withStaged...))
 	if err != nil {
-		return err
+		return 0, err
 	}
-	if len(ends) == 0 {
-		return m.applyLast(s, partition, known, 0)
+	if len(ends) > 0 {
+		last = ends[0].Last
 	}
-	return m.applyLast(s, partition, known, ends[0].Last)
+	return last, m.applyLast(ctx, s, partition, known, last)
+}
+
+// applyLast caches the partition end that a read has found. The argument known is the value that was cached before that
+// read.
+func (m *mongoStore) applyLast(ctx context.Context, s *stream, partition int, known, last int64) error {
+	if last == closedLast {
+		return m.forgetStream(s.log)
+	}
+	if last < known {
+		if err := m.lowerLast(ctx, s, partition, known, last); err != nil {
+			return err
+		}
+	}
+	s.raiseLast(partition, last)
+	return nil
 }
 
 // readLastsOf refreshes the ends of all the streams' partitions with one command, and reports which streams still
@@ -138,18 +157,25 @@ func (m *mongoStore) readLastsOf(ctx context.Context, names []string, streams []
 		}}},
 	}
 	ends, err := readAll[commitEnd](ctx, m, logRead{from: m.collections.streams, pipeline: pipeline, streams: streams})
+	if err != nil {
+		return nil, err
+	}
 	isRead := make(map[*stream]bool, len(streams))
 	for _, end := range ends {
 		s := byLog[end.Stream]
 		if s == nil || end.Partition >= len(s.lasts) {
 			continue
 		}
-		isRead[s] = m.applyLast(s, end.Partition, known[s][end.Partition], end.Last) == nil
+		err := m.applyLast(ctx, s, end.Partition, known[s][end.Partition], end.Last)
+		if err != nil && !errors.Is(err, storeparts.ErrNoStream) {
+			return nil, err
+		}
+		isRead[s] = err == nil
 		if !isRead[s] {
 			delete(byLog, end.Stream)
 		}
 	}
-	return isRead, err
+	return isRead, nil
 }
 
 // lookUpCommit returns a $lookup stage that joins each input document, by its stream and partition fields, to one
