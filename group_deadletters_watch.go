@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/rheo-go/rheo/internal/consumer"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
@@ -115,7 +116,7 @@ func (w *letterWatch) handleNew(ctx context.Context) (hasFailed bool, err error)
 			if err != nil && !hasFailed && ctx.Err() == nil {
 				hasFailed = true
 				w.group.newLogger().LogAttrs(ctx, slog.LevelWarn, "cannot handle a dead letter; trying again later",
-					slog.String("event", letter.ID), slog.Any("error", err))
+					slog.String("event", letter.ID), slog.String("error", consumer.StoredReason(err.Error())))
 			}
 			w.handled[id] = err == nil
 		}

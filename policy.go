@@ -157,7 +157,8 @@ func (c *policyCall) giveUp(ctx context.Context, err error) error {
 	}
 	failure := c.catchPanic(ctx, "OnLastFailure", func() error { return c.OnLastFailure(ctx, c.delivery, err) })
 	if failure != nil {
-		c.log(ctx, slog.LevelError, "OnLastFailure has failed and is not called again; the event becomes a dead letter", slog.Any("error", failure))
+		c.log(ctx, slog.LevelError, "OnLastFailure has failed and is not called again; the event becomes a dead letter",
+			slog.String("error", consumer.StoredReason(failure.Error())))
 	}
 	if errors.Is(err, context.Canceled) { // a shutdown that has started in the meantime would excuse this error
 		return Reject(errors.New(err.Error()))
@@ -296,7 +297,7 @@ func (e *policyTimeoutError) Unwrap() error { return context.DeadlineExceeded }
 func (c *policyCall) catchPanic(ctx context.Context, name string, call func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
-			message := fmt.Sprintf("%s panicked: %v", name, v)
+			message := consumer.StoredReason(fmt.Sprintf("%s panicked: %v", name, v))
 			c.log(ctx, slog.LevelError, message, slog.String("stack", string(debug.Stack())))
 			err = caughtPanicError(consumer.PanicReason(message))
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf8"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/tier"
@@ -157,6 +158,44 @@ func TestPanicIsLogged(t *testing.T) {
 			b.t.Errorf("the stack does not show the handler: %s", stack)
 		}
 	})
+}
+
+func TestLongPanicIsCut(t *testing.T) {
+	t.Parallel()
+	text := strings.Repeat("é", 100*store.MaxReasonBytes)
+	job := rheo.NewType[int]("job")
+	withPolicy := func(policy rheo.Policy) rheo.Handler {
+		return rheo.Route(job.Handle(func(context.Context, *rheo.Delivery, int) error {
+			if policy.OnLastFailure != nil {
+				return errHandler
+			}
+			panic(text)
+		}).With(policy))
+	}
+	lastFailure := func(hook func(context.Context, *rheo.Delivery, error) error) rheo.Handler {
+		return withPolicy(rheo.Policy{MaxAttempts: 1, OnLastFailure: hook})
+	}
+	for name, handler := range map[string]rheo.Handler{
+		"handler":        func(context.Context, *rheo.Delivery) error { panic(text) },
+		"under a policy": withPolicy(rheo.Policy{MaxAttempts: 1}),
+		"hook panics":    lastFailure(func(context.Context, *rheo.Delivery, error) error { panic(text) }),
+		"hook fails":     lastFailure(func(context.Context, *rheo.Delivery, error) error { return errors.New(text) }),
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withGroup(t, func(b *testbed) {
+				_, err := b.direct.Stream().Append(b.t.Context(), job.New("", 1))
+				b.must(err)
+				run := b.start(handler, nil)
+				b.pass(time.Millisecond)
+				run.stop()
+				logged := strings.Join(b.logs.at(slog.LevelError, "error"), "\n")
+				if !strings.Contains(logged, "éé") || len(logged) > 3*store.MaxReasonBytes || !utf8.ValidString(logged) {
+					b.t.Errorf("%d bytes were logged: %.100q", len(logged), logged)
+				}
+			})
+		})
+	}
 }
 
 func panicInHandler(context.Context, *rheo.Delivery) error { panic("went wrong") }
