@@ -9,10 +9,10 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
-	"unicode/utf8"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/excerpt"
+	"github.com/rheo-go/rheo/internal/jsonscan"
 )
 
 // An import collects lines of the same kind into a page and stores them together. Events keep their IDs, which makes an
@@ -32,8 +32,9 @@ type ImportOptions struct {
 // stream's groups while it adds erased IDs. If it fails or is killed at that moment, they stay paused until you run
 // it again, but for no more than 10 minutes.
 //
-// It returns [rheo.ErrInvalid] for a line that is not in the export format, and [rheo.ErrAmbiguous] if it was
-// interrupted. After an error, the stream keeps whatever was imported so far.
+// It returns [rheo.ErrInvalid] for a line that is not in the export format or has damaged text, such as a lone
+// surrogate, and [rheo.ErrAmbiguous] if it was interrupted. After an error, the stream keeps whatever was imported so
+// far.
 func Import(ctx context.Context, to rheo.Store, stream string, lines iter.Seq2[[]byte, error], options *ImportOptions) (Result, error) {
 	im := &importer{to: newSide(to, stream, slog.Default())}
 	if options != nil {
@@ -72,11 +73,11 @@ type importer struct {
 
 func decodeLine(text []byte) (l line, err error) {
 	const notExported = "%w: this is not an exported event"
-	if !utf8.Valid(text) {
-		return l, fmt.Errorf("%w: the line is not valid UTF-8", rheo.ErrInvalid)
-	}
 	if err := json.Unmarshal(text, &l); err != nil {
 		return l, fmt.Errorf(notExported+": %s", rheo.ErrInvalid, excerpt.Of(err.Error()))
+	}
+	if err := jsonscan.ValidateText(text); err != nil {
+		return l, fmt.Errorf("%w: the line has damaged text: %w", rheo.ErrInvalid, err)
 	}
 	switch {
 	case l.Event != nil && l.ID != "" && l.Payload != nil:

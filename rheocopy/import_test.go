@@ -33,3 +33,27 @@ func TestGroupsStayPausedWhileAnImportHasLeftEmptyEvents(t *testing.T) {
 		t.Errorf("the second import has left %v; paused: %v", to.listKeys(ctx), isPaused())
 	}
 }
+
+func TestImportRefusesLoneSurrogates(t *testing.T) {
+	for _, format := range []string{
+		`{"id":"a%s","payload":1}`,
+		`{"id":"a","key":"%s","payload":1}`,
+		`{"id":"a","type":"%s","payload":1}`,
+		`{"id":"a","metadata":{"%s":"b"},"payload":1}`,
+		`{"id":"a","metadata":{"b":"%s"},"payload":1}`,
+		`{"scheduled":{"id":"a","name":"%s","at":"2030-01-01T00:00:00Z","payload":1}}`,
+		`{"erased":{"id":"a%s","partitions":1}}`,
+	} {
+		for escape, want := range map[string]error{
+			`\ud83d`: rheo.ErrInvalid, `\ude00\ud83d`: rheo.ErrInvalid, `\\\ud83d`: rheo.ErrInvalid,
+			`\ud83d\ude00`: nil, `\\ud83d`: nil, `\ufffd`: nil,
+		} {
+			text := fmt.Appendf(nil, format, escape)
+			oneLine := func(yield func([]byte, error) bool) { yield(text, nil) }
+			_, err := rheocopy.Import(t.Context(), newSource(t, rheo.StreamConfig{Partitions: 1}), "s", oneLine, nil)
+			if !errors.Is(err, want) {
+				t.Errorf("%s: got %v, want %v", text, err, want)
+			}
+		}
+	}
+}

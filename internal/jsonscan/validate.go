@@ -37,6 +37,22 @@ func Validate(data []byte) error {
 	return nil
 }
 
+// ValidateText checks only the strings in data, which must be JSON, by the rules of [Validate]. Call it on input for
+// encoding/json, which silently replaces invalid UTF-8 and lone surrogates, so that different strings become equal.
+func ValidateText(data []byte) error {
+	s := scanner{data: data}
+	for {
+		quote := bytes.IndexByte(data[s.pos:], '"')
+		if quote < 0 {
+			return nil
+		}
+		s.pos += quote
+		if err := s.scanString(); err != nil {
+			return fmt.Errorf("%w (at byte %d)", err, s.pos)
+		}
+	}
+}
+
 type scanner struct {
 	data []byte
 	pos  int

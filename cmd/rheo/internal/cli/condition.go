@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/jsonscan"
 )
 
 // This file parses --where conditions. It rejects input that probably doesn't mean what the user intended, such as two
@@ -101,6 +102,9 @@ func parseValue(field, op, text string) (any, error) {
 		return nil, errors.New(`has no value; for an empty string, write ""`)
 	}
 	value, isJSON := decodeJSON([]byte(text))
+	if err := jsonscan.ValidateText([]byte(text)); isJSON && err != nil {
+		return nil, fmt.Errorf("has damaged text in its value: %w", err)
+	}
 	list, isList := value.([]any)
 	switch {
 	case op == "in" && !isList:

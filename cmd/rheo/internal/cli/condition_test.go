@@ -98,3 +98,12 @@ func FuzzParseCondition(f *testing.F) {
 		}
 	})
 }
+
+func TestConditionWithDamagedText(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{`key = "a\ud83d"`, `key in ["a", "\ude00"]`, "key = \"Zo\xeb\""} {
+		if c, err := parseCondition(text); err == nil {
+			t.Errorf("%q has become %q", text, c.Value)
+		}
+	}
+}

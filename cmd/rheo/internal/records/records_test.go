@@ -121,6 +121,10 @@ func TestWhatIsReadAndSaid(t *testing.T) {
 		{"id,k\r\na,\"x\r\ny\nz\r\"\r\nb,\"c", Options{}, "", "error in 6: a quote"},
 		{"k,$(reboot)\na,1\n", Options{}, `{"k":"a","$(reboot)":"1"}`, "--number COLUMN."},
 		{"\"Title\"\nid,k\na,b\n", Options{Name: "x.CSV"}, `{"id":"a","k":"b"}`, "header is in line 2"},
+		{"id", Options{Name: "x.csv"}, "", "no rows"},
+		{"名前\n", Options{Name: "x.csv"}, "", "no rows"},
+		{encodeUTF16("名前,年", binary.BigEndian), Options{Name: "x.csv", Encoding: "utf-16be"}, "", "no rows"},
+		{"\n", Options{Name: "x.csv", Format: CSV, Table: TableOptions{HeaderLine: 3}}, "", ""},
 		{"id\na\n", Options{Name: "x.csv"}, `{"id":"a"}`, ""},
 		{",k\n0,b\n", Options{}, `{"column_1":"0","k":"b"}`, "--number"},
 		{"k,zip\na,01234\n", Options{}, `{"k":"a","zip":"01234"}`, `--number "zip"`},
@@ -146,6 +150,12 @@ func TestWhatIsReadAndSaid(t *testing.T) {
 		{encodeUTF16("id,k\na,b\n", binary.LittleEndian), Options{}, "", "add --encoding utf-16le"},
 		{encodeUTF16("id,k\na,b\n", binary.BigEndian), Options{Name: "x.csv"}, "", "add --encoding utf-16le"},
 		{encodeUTF16("12\n", binary.LittleEndian), Options{}, "", "add --encoding utf-16le"},
+		{encodeUTF16("id,k\na,b\n", binary.BigEndian), Options{Name: "x.csv", Encoding: "utf-16le"}, "", "error in 1: this CSV has neither"},
+		{encodeUTF16("id\r\na\r\n", binary.LittleEndian), Options{Format: TSV, Encoding: "utf-16be"}, "", "check --encoding"},
+		{"\xff\xfe" + encodeUTF16("id,k\na,b\n", binary.BigEndian), Options{Name: "x.csv"}, "", "check --encoding"},
+		{"id,k\na,bc\n", Options{Name: "x.csv", Encoding: "utf-16le", Table: TableOptions{HeaderLine: 1}}, "", "check --encoding"},
+		{"id,k\na,bc\n", Options{Name: "x.csv", Encoding: "utf-16le", Table: TableOptions{HeaderLine: 2}}, "", "check --encoding"},
+		{"id,k\na,b\n", Options{Table: TableOptions{HeaderLine: 3}}, "", "--header-line is 3, but the last row is in line 2"},
 		{"\"Zo\xeb\"", Options{Encoding: "utf-8"}, "", "error in 1: the text is not valid"},
 		{"1\n2026-03-14\n", Options{}, "1", "error in 2: this is not valid JSON: the line goes on"},
 		{"1\n2" + strings.Repeat(" ", 3*bufferSize) + "3\n", Options{}, "1", "error in 2: this is not valid JSON: the line goes on"},
@@ -179,6 +189,18 @@ func TestWhatIsReadAndSaid(t *testing.T) {
 		got, said := readAll(test.file, test.options)
 		if strings.Join(strings.Fields(got), " ") != test.want || !strings.Contains(said, test.said) || test.said == "" && said != "" {
 			t.Errorf("%.60q:\n got %q, %q\nwant %q, %q", test.file, got, said, test.want, test.said)
+		}
+	}
+}
+
+func TestGzipThatIsCutOffIsRefused(t *testing.T) {
+	t.Parallel()
+	for name, text := range sameFiles {
+		file := compress(text)
+		for size := 2; size < len(file); size++ {
+			if got, said := readAll(file[:size], Options{}); !strings.HasPrefix(said, "error") {
+				t.Errorf("%s, the first %d of %d bytes: got %q, %q", name, size, len(file), got, said)
+			}
 		}
 	}
 }

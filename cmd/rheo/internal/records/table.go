@@ -43,6 +43,7 @@ type table struct {
 	sample  []row // rows that were read ahead
 	end     error // the error or EOF that follows the sample
 	endLine int
+	skipped int // the line of the last row above HeaderLine, or 0
 
 	header   row
 	names    [][]byte // the column names, JSON-encoded
@@ -106,16 +107,34 @@ func (t *table) nextRow() (row, error) {
 func (t *table) readAhead(n int) {
 	for len(t.sample) < n && t.end == nil {
 		r, err := t.rows.next()
-		if err == nil && slices.ContainsFunc(r.cells, func(cell string) bool { return !utf8.ValidString(cell) }) {
-			err = invalidTextError("this CSV")
+		if err == nil {
+			err = t.checkText(r)
 		}
-		if err != nil {
+		switch {
+		case err != nil:
 			t.end = err
 			t.endLine = r.line
-		} else if r.line >= t.HeaderLine {
+		case r.line < t.HeaderLine:
+			t.skipped = r.line
+		default:
 			t.sample = append(t.sample, r)
 		}
 	}
+}
+
+// checkText rejects a row that was read in the wrong encoding. UTF-16 accepts almost any bytes, but turns the
+// separators and line breaks of another encoding or byte order into other characters. The whole file would then pass
+// for the header of an empty table.
+func (t *table) checkText(r row) error {
+	isWholeFile := len(r.cells) == 1 && t.rows.text.line == 1
+	isBeyondASCII := func(c rune) bool { return c >= utf8.RuneSelf }
+	switch {
+	case slices.ContainsFunc(r.cells, func(cell string) bool { return !utf8.ValidString(cell) }):
+		return invalidTextError("this CSV")
+	case isWholeFile && strings.ContainsFunc(r.cells[0], isBeyondASCII):
+		return errors.New("this CSV has neither a separator nor a line break; check --encoding, which for UTF-16 is either utf-16le or utf-16be")
+	}
+	return nil
 }
 
 var totalsWord = regexp.MustCompile(`(?i)^(grand total|totals?|totale|totaal|sum|summe|suma|gesamt|gesamtergebnis|итого|合計|合计|합계):?$`)
@@ -132,6 +151,9 @@ func (t *table) isTotals(r row) bool {
 // readHeader finds and validates the header. On failure, it also returns the offending line.
 func (t *table) readHeader() (line int, err error) {
 	t.readAhead(sampleRows)
+	if errors.Is(t.end, io.EOF) && len(t.sample) == 0 && t.skipped > 0 {
+		return t.skipped, fmt.Errorf("--header-line is %d, but the last row is in line %d", t.HeaderLine, t.skipped)
+	}
 	if t.end != nil && (len(t.sample) == 0 || !errors.Is(t.end, io.EOF)) {
 		return t.endLine, t.end
 	}
@@ -149,6 +171,9 @@ func (t *table) readHeader() (line int, err error) {
 		if err := t.checkWidth(r); err != nil {
 			return r.line, err
 		}
+	}
+	if len(t.sample) == 0 {
+		t.reader.addNote("The table has a header, but no rows.")
 	}
 	t.noteNumbers()
 	return 0, nil
