@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/rheo-go/rheo/internal/jsonscan"
 	"github.com/rheo-go/rheo/internal/match"
@@ -89,6 +90,19 @@ func (f *Filter) checkLists() error {
 	for _, list := range f.listValues() {
 		if list.values != nil && len(list.values) == 0 {
 			return invalidf("Filter."+list.name, emptyList)
+		}
+	}
+	return nil
+}
+
+// checkUTF8 is for a group's filter, which is stored as JSON. Encoding would replace the invalid bytes, and the group
+// would skip events for a type or key that nobody has asked for.
+func (f *Filter) checkUTF8() error {
+	for _, list := range f.listValues() {
+		for _, value := range list.values {
+			if !utf8.ValidString(value) {
+				return invalidf("Filter."+list.name, "must be valid UTF-8")
+			}
 		}
 	}
 	return nil

@@ -450,7 +450,7 @@ func (c *GroupConfig) checkLimits() error {
 	if err := checkRange("GroupConfig.Revision", int64(c.Revision), 0, maxRevision); err != nil {
 		return err
 	}
-	_, err := c.Filter.parse()
+	_, err := c.Filter.Predicates()
 	return err
 }
 

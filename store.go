@@ -141,7 +141,12 @@ type Store interface {
 
 // Predicates returns the filter in the parsed form that stores use, or an error if it is invalid. Only store
 // implementations need it.
-func (f *Filter) Predicates() ([]store.Predicate, error) { return f.parse() }
+func (f *Filter) Predicates() ([]store.Predicate, error) {
+	if err := f.checkUTF8(); err != nil {
+		return nil, err
+	}
+	return f.parse()
+}
 
 // ErasedReader is an optional interface for a [Store] that can list erased events. Exports and copies use it to
 // preserve the IDs of those events.

@@ -97,6 +97,8 @@ func invalidGroup(s *subject) {
 	for what, p := range invalidPositions() {
 		ensure(what, "position", "g", rheo.GroupConfig{Start: p})
 	}
+	ensure("invalid UTF-8 in a type", "Filter.Types", "g", rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"a\xffb"}}})
+	ensure("invalid UTF-8 in a key", "Filter.Keys", "g", rheo.GroupConfig{Filter: rheo.Filter{Keys: []string{"a\xffb"}}})
 	ensure("a start in the year 0", "timestamp", "g", rheo.GroupConfig{Start: rheo.PositionAt(time.Date(0, 1, 1, 0, 0, 0, 0, time.UTC))})
 	ensure("negative attempts", "MaxAttempts", "g", rheo.GroupConfig{MaxAttempts: -2})
 	ensure("too many attempts", "MaxAttempts", "g", rheo.GroupConfig{MaxAttempts: 1_000_001})
