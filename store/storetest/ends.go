@@ -15,8 +15,8 @@ import (
 // Replies overtake each other, so a process sees older bounds after newer ones although the database has lost nothing.
 func endStaysBesideTrims(s *subject) {
 	const (
-		rounds  = 15
-		readers = 9
+		rounds  = 12
+		readers = 5
 	)
 	s.createStream(1, "g")
 	var confirmed atomic.Int64

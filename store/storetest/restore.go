@@ -20,6 +20,7 @@ func restoreCases() []testCase {
 		{name: "an event keeps no progress from before an earlier event of its key", needs: []ability{progressKeeper}, run: progressAfterRestore},
 		{name: "a warning says that the log has become shorter", run: warnOfShorterLog},
 		{name: "a warning says that the log of a group with a filter has become shorter", run: warnOfShorterFilteredLog},
+		{name: "the bounds are right after a restore has undone a trim", run: boundsAfterRestore},
 	})
 }
 

@@ -37,8 +37,6 @@ func retentionCases() []testCase {
 		{name: "a warning says that an abandoned group has missed events", run: warnOfMissed},
 		{name: "a warning says that Tail has missed events", run: warnOfMissedTail},
 		{name: "the end of a stream never goes back beside trims", run: endStaysBesideTrims},
-		{name: "the bounds are right after a restore has undone a trim", needs: []ability{restorable}, run: boundsAfterRestore},
-		{name: "a read continues past the last event that its process has seen", needs: []ability{shared}, run: readPassesKnownEnd},
 	}, openRetentionCases()...)
 }
 

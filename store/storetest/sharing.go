@@ -20,6 +20,7 @@ func sharingCases() []testCase {
 		{name: "two processes never get the same event", run: processesShareEvents},
 		{name: "a lease is lost when another process gets the event", run: leaseLostToProcess},
 		{name: "many processes can start at once", run: processesStartAtOnce},
+		{name: "a read continues past the last event that its process has seen", run: readPassesKnownEnd},
 	})
 }
 
