@@ -169,6 +169,8 @@ func importFault(e importEdge, modules []string) string {
 		return ""
 	case from == command && slices.Contains([]string{"internal/wording", "internal/redriveplan", "internal/backlog", "internal/times", "internal/respell"}, to):
 		return "" // its go.mod fixes the root's version
+	case from == command && to == "internal/jsonscan": // it checks a flag's JSON by the same rules as a payload
+		return ""
 	case from == store && (to == "internal/timing" || to == "internal/dberr"): // helpers that each store would otherwise copy
 		return ""
 	case e.Dir == "dashboard" && to == "jobs": // it shows the jobs, and both are in the root module
