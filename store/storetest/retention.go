@@ -36,6 +36,7 @@ func retentionCases() []testCase {
 		{name: "limits, removed events and kept dead letters last over a restart", needs: []ability{durable}, run: retentionAfterRestart},
 		{name: "a warning says that an abandoned group has missed events", run: warnOfMissed},
 		{name: "a warning says that Tail has missed events", run: warnOfMissedTail},
+		{name: "the end of a stream never goes back beside trims", run: endStaysBesideTrims},
 	}, openRetentionCases()...)
 }
 
