@@ -31,6 +31,20 @@ type History struct {
 	// LacksFilters is true if Filters lacks some of the group's past, because the list was full, the group was copied,
 	// or an earlier release set the filter. It is not stored.
 	LacksFilters bool `json:"lacks_filters,omitempty"`
+	// Erasures tells a redrive which of each partition's erased events may have overtaken a dead letter.
+	Erasures map[int]Erasures `json:"erasures,omitempty"`
+	// UsesInbox is true if a handler has recorded an event with package inbox, which skips replayed events.
+	UsesInbox bool `json:"inbox,omitempty"`
+}
+
+// Erasures divides a partition's erased events into those that are harmless to a group with order per key, and the rest.
+// An event is harmless if it was erased by its key alone, together with that key's dead letters, or before the group
+// existed. The erased events after Reach and up to Known are harmless, so the zero value vouches for none.
+type Erasures struct {
+	// Reach is the last event that may have been erased in any other way.
+	Reach int64 `json:"reach,omitempty"`
+	// Known is the sequence number up to which Reach accounts for all erased events.
+	Known int64 `json:"known,omitempty"`
 }
 
 // Span is the range of sequence numbers from First to Last, inclusive.
@@ -60,10 +74,16 @@ type HistoryChange struct {
 	LastFilter int     `json:",omitzero"`
 	Reached    []int64 `json:",omitzero"`
 	Cleared    int     `json:",omitzero"`
+	// Erasures raises the values of the same name. If an entry has a Known, its Reach is the last erased event that the
+	// caller has found up to there, and is ignored if the history already accounts for that event.
+	Erasures map[int]Erasures `json:",omitzero"`
+	// UsesInbox sets the field of the same name, unless it is false.
+	UsesInbox bool `json:",omitzero"`
 }
 
 // HistoryKeeper is an optional interface for a store that keeps the [History] of each group. Without it, a
-// discarded or skipped event looks like a handled one, and rheo replay --skipped fails.
+// discarded or skipped event looks like a handled one, rheo replay --skipped fails, and any erasure keeps the earlier
+// dead letters of its partition from being redriven in order.
 type HistoryKeeper interface {
 	// ChangeHistory updates the history atomically; see settings.ChangeHistory. The rules for rheo.Store's methods
 	// apply.

@@ -203,6 +203,9 @@ type FetchReport struct {
 	// KeyWaits is true if an event is waiting only for an unfinished event with the same key. The caller should fetch
 	// again when the unfinished event is done.
 	KeyWaits bool
+	// IsLocked is true if the fetch left out a partition because of its lock (see [PartitionLocker]), so that an empty
+	// result doesn't mean that nothing is due.
+	IsLocked bool `json:",omitzero"`
 	// Skipped is the number of events that the fetch moved past without delivering them, because they do not match
 	// the filter, are no longer in the log, or are queued behind others with the same key. If a fetch returns no
 	// events but skipped some, more may be available, and the caller should fetch again immediately.
@@ -313,6 +316,10 @@ type RepairRequest struct {
 	// Keys is only for [Wake] and [OpenKeys]. If it is not empty, only the events with these keys need to be woken. The
 	// store may wake a few others, too.
 	Keys []string `json:",omitzero"`
+	// LockToken is only for a [Redrive] of up to 1,000 events in one partition, on a [PartitionLocker]. If it is not 0, the
+	// store checks atomically with the repair that this token has the lock for more than [LockMargin]. Otherwise it
+	// changes nothing and returns [ErrLockLost].
+	LockToken int64 `json:",omitzero"`
 }
 
 // RepairAction says what to do with the selected events.
@@ -356,6 +363,8 @@ type PendingEvent struct {
 	Consumer  string    // the lease holder; empty if the event is waiting
 	Until     time.Time // when the lease expires or the next attempt is due; zero if it is due now
 	GivenUp   bool      `json:",omitzero"` // see [GiveUpInFlight]
+	// HasExpiredLease is true if the event's lease has expired but its holder can still renew or settle it.
+	HasExpiredLease bool `json:",omitzero"`
 }
 
 // TrimRequest asks to remove a stream's oldest events. Through gives the highest sequence number to remove in each

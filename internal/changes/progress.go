@@ -7,6 +7,8 @@ import "context"
 type Progress struct {
 	Frontier []int64
 	Cursor   []int64
+	// LogEnd is each partition's last sequence number before the call, in case that creates the group.
+	LogEnd []int64 `json:",omitzero"`
 }
 
 type progressKey struct{}

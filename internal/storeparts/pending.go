@@ -36,6 +36,7 @@ func pendingEvent(partition int, run *ledger.Run, now int64) store.PendingEvent 
 		if run.At > now {
 			e.Consumer = run.Consumer
 		}
+		e.HasExpiredLease = run.At <= now
 	}
 	if run.At > now {
 		e.Until = time.UnixMicro(run.At).UTC()

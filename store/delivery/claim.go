@@ -34,6 +34,7 @@ type attempt struct {
 	// isIncomplete is true if a claim lacked filter matches or a key, for example because another call moved the
 	// cursor. There may then be more to fetch.
 	isIncomplete bool
+	isLocked     bool // a partition was left out because of its lock (lock.go)
 	sharing      sharing
 }
 
@@ -119,7 +120,7 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 	plan := storeparts.NewFetch(r, settings, claimTime)
 	storehook.TagClaim(plan, f.tag) // marks the fencing token as this process's
 	claims, lacksMatches := f.newClaims(s, plan)
-	a := attempt{expired: f.findExpired(s, claimTime), isIncomplete: lacksMatches}
+	a := attempt{expired: f.findExpired(s, claimTime), isIncomplete: lacksMatches, isLocked: len(claims) < len(s.ledgers)}
 	if len(a.expired) > 0 { // expired leases must be redelivered first
 		return a, nil
 	}
@@ -153,11 +154,15 @@ func (f *fetch) claimEvents(ctx context.Context, s *step) (attempt, error) {
 	return a, nil
 }
 
-// newClaims returns one claim per ledger. lacksMatches is true if some partition has new events that haven't been
-// checked against the filter. A fetch for a possible poison message takes no new events, so it needs no matches.
+// newClaims returns one claim for each ledger whose partition isn't locked. lacksMatches is true if some partition has
+// new events that haven't been checked against the filter. A fetch for a possible poison message takes no new events,
+// so it needs no matches.
 func (f *fetch) newClaims(s *step, plan *storeparts.Fetch) (claims []claim, lacksMatches bool) {
-	claims = make([]claim, len(s.ledgers))
-	for i, c := range s.ledgers {
+	claims = make([]claim, 0, len(s.ledgers))
+	for _, c := range s.ledgers {
+		if s.config.lock.Blocks(c.Partition, s.now) {
+			continue
+		}
 		log := storeparts.PartitionLog{First: c.First, Last: c.Last, LateKeys: f.leasesBeforeKeys(), Skim: int64(f.countAhead())}
 		if plan.HasFilter() && !f.wantsSuspect() {
 			newAfter := max(c.Ledger.Cursor(), c.First-1)
@@ -165,7 +170,7 @@ func (f *fetch) newClaims(s *step, plan *storeparts.Fetch) (claims []claim, lack
 			log.Selection = f.matches.find(s.config, c.Partition, newAfter, c.Last)
 			lacksMatches = lacksMatches || (hasNewEvents && log.Selection == nil)
 		}
-		claims[i] = claim{Change: c, log: log, cursorBefore: c.Ledger.Cursor()}
+		claims = append(claims, claim{Change: c, log: log, cursorBefore: c.Ledger.Cursor()})
 	}
 	return claims, lacksMatches
 }
@@ -281,6 +286,7 @@ func (c *claim) isStuckAtUnknownKey() bool {
 // keepWritten adds the claims that the store has written to the fetch's report, and returns their result.
 func (f *fetch) keepWritten(s *step, a attempt) found {
 	result := found{isIncomplete: a.isIncomplete}
+	f.report.IsLocked = f.report.IsLocked || a.isLocked
 	b := a.batch
 	if b == nil {
 		return result

@@ -23,6 +23,7 @@ import (
 type config struct {
 	encoded  string // the stored JSON; empty until the first read
 	pause    storekit.Pause
+	lock     settings.Lock
 	ordering rheo.Ordering
 	settings storeparts.Group
 	where    []store.Predicate // the filter
@@ -64,7 +65,7 @@ func (m *memory) useConfig(encoded string) (*config, error) {
 		return nil, fmt.Errorf("%w: cannot decode the configuration of the group: %v", rheo.ErrRefused, err) //nolint:errorlint // an error has one kind
 	}
 	c := &config{
-		encoded: encoded, pause: stored.Pause, ordering: stored.Ordering, where: where, limits: stored.Limits(),
+		encoded: encoded, pause: stored.Pause, lock: stored.Lock, ordering: stored.Ordering, where: where, limits: stored.Limits(),
 		settings: storeparts.NewGroup(m.options.Name, m.options.Partitions, stored.GroupConfig),
 	}
 	m.config.Store(c)

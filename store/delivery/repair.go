@@ -72,6 +72,9 @@ func newRepairQuery(partitions []int) Query {
 
 // repairLedgers repairs copies of the step's ledgers, and sets each partition's result.
 func (g *Group) repairLedgers(ctx context.Context, s *step, r store.RepairRequest, results []storeparts.Repaired) error {
+	if !s.config.lock.AllowsRepair(r.LockToken, s.now) {
+		return storeparts.ErrLockLost
+	}
 	s.write.Wakes = true
 	for _, c := range s.ledgers {
 		ranges := storeparts.RepairRanges(r, c.Partition)

@@ -56,6 +56,8 @@ func (f *fileStore) callMethod(ctx context.Context, r *request) (out reply, err 
 		err = f.SaveHolds(ctx, r.Stream, r.Group, r.Consumer, r.Holds, r.KeepFor)
 	case "ChangeHistory":
 		err = f.ChangeHistory(ctx, r.Stream, r.Group, r.History)
+	case "LockPartition":
+		out.Lock, err = f.LockPartition(ctx, r.Lock)
 	case "KeepAlive":
 		err = f.KeepAlive(ctx, r.Groups)
 	case "SaveHeartbeat":
@@ -278,4 +280,9 @@ func (j *joinedStore) Heartbeats(ctx context.Context) ([]store.Heartbeat, time.T
 func (j *joinedStore) ChangeHistory(ctx context.Context, stream, name string, change store.HistoryChange) error {
 	_, err := j.callOwner(ctx, &request{Method: "ChangeHistory", Stream: stream, Group: name, History: change})
 	return err
+}
+
+func (j *joinedStore) LockPartition(ctx context.Context, r store.LockRequest) (store.LockResult, error) {
+	out, err := j.callOwner(ctx, &request{Method: "LockPartition", Lock: r})
+	return out.Lock, err
 }

@@ -66,6 +66,7 @@ type request struct {
 	Settle       store.SettleRequest  `json:",omitzero"`
 	Pending      store.PendingRequest `json:",omitzero"`
 	Repair       store.RepairRequest  `json:",omitzero"`
+	Lock         store.LockRequest    `json:",omitzero"`
 
 	Consumer string        `json:",omitzero"`
 	Holds    []rheo.Hold   `json:",omitzero"`
@@ -108,6 +109,7 @@ type reply struct {
 	LeaseErrors errorList            `json:",omitzero"`
 	Pending     []store.PendingEvent `json:",omitzero"`
 	DeadLetters []rheo.DeadLetter    `json:",omitzero"`
+	Lock        store.LockResult     `json:",omitzero"`
 
 	Scheduled []rheo.ScheduledEvent `json:",omitzero"`
 	IDs       []string              `json:",omitzero"`
@@ -223,6 +225,7 @@ var sentinels = map[string]error{
 	"refused":          rheo.ErrRefused,
 	"unsupported":      rheo.ErrUnsupported,
 	"receipt_mismatch": store.ErrReceiptMismatch,
+	"lock_lost":        store.ErrLockLost,
 	"other_last":       store.ErrOtherLast,
 }
 

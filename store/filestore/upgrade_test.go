@@ -135,10 +135,10 @@ func (s *testStore) checkOldGroups(hasFetched bool) {
 	s.must(err)
 	want := []store.PendingEvent{
 		{Sequence: 2, Attempts: 1, LastError: "card service is down"},
-		{Sequence: 5}, // only the claims log of format 1 has it
+		{Sequence: 5, HasExpiredLease: true}, // only the claims log of format 1 has it
 	}
 	if hasFetched {
-		want = append(want, store.PendingEvent{Partition: 1, Sequence: 4}) // only the claims log of format 2 has it
+		want = append(want, store.PendingEvent{Partition: 1, Sequence: 4, HasExpiredLease: true}) // only the claims log of format 2 has it
 	}
 	s.equal("pending", pending, want)
 

@@ -98,6 +98,7 @@ func New(db DB, options *Options) *Store {
 	k := &kvStore{db: db}
 	k.Engine = delivery.New(k.findDelivery)
 	k.EditDocument = k.editDocument
+	k.Sync = k.SyncFetches
 	if options != nil {
 		k.options = *options
 	}

@@ -71,6 +71,7 @@ func New(options *Options) *Store {
 	m.heartbeats.records = make(map[int64]store.Heartbeat)
 	m.Engine = delivery.New(m.findDelivery)
 	m.EditDocument = m.editDocument
+	m.Sync = m.SyncFetches
 	return &Store{m}
 }
 

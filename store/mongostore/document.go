@@ -46,3 +46,21 @@ func (m *mongoStore) swapDocument(ctx context.Context, stream, name string, edit
 		}
 	}
 }
+
+// syncFetches resets the configuration hash in one ledger, so that a fetch in its partition rereads the group's document,
+// which has the partition lock.
+func (m *mongoStore) syncFetches(ctx context.Context, stream, name string, partition int) error {
+	ctx, err := m.begin(ctx)
+	if err != nil {
+		return err
+	}
+	g, err := m.group(ctx, stream, name)
+	if err != nil {
+		return err
+	}
+	defer m.hubs.Stream(stream).Wake()
+	return m.updateLedgers(ctx, g, []int{partition}, func(u *ledgerUpdate) (bool, error) {
+		u.new.Config = 0
+		return true, nil
+	})
+}

@@ -160,6 +160,7 @@ func New(db *sql.DB, options *Options) *Store {
 	m := &mysqlStore{db: db, options: options.withDefaults()}
 	m.Engine = delivery.New(m.findDelivery)
 	m.EditDocument = m.editDocument
+	m.Sync = m.SyncFetches
 	m.pool = &session{store: m}
 	m.settings = storeparts.SettingsCheck{Find: m.findBadSettings, HasStreams: m.hasStreams, Logger: m.options.Logger}
 	m.clock.Override = m.options.Clock

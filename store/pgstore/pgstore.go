@@ -212,6 +212,7 @@ func NewSQL(db *sql.DB, options *Options) *Store {
 
 func newStore(p *pgStore, options *Options) *Store {
 	p.EditDocument = p.editDocument
+	p.Sync = p.syncFetches
 	p.id = rand.Uint64()
 	p.notifier.ticket = uint64(rand.Uint32())
 	if options != nil {

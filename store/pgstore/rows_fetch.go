@@ -43,11 +43,13 @@ type fetchRequest struct {
 	Closed     map[string]int64 `json:"closed,omitempty"`
 }
 
-// fetchAttempt holds one attempt of a fetch, and the server's reply. Each attempt resets everything but the request.
+// fetchAttempt holds one attempt of a fetch, and the server's reply. Each attempt resets everything but the request
+// and the time.
 type fetchAttempt struct {
 	request store.FetchRequest
 	config  *groupConfig
 	plan    *storeparts.Fetch
+	now     time.Time // see readLockTime
 
 	report    store.FetchReport
 	hasGroup  bool
@@ -115,17 +117,20 @@ func (f *fetchAttempt) hasFound() bool {
 // leavesNothing reports whether fetching again now would find nothing. That is unknown with rate limits (Turns),
 // because the next request will differ.
 func (f *fetchAttempt) leavesNothing() bool {
-	return f.leftOver == 0 && !f.leased.hasSurplus() && !f.hasStaged && f.request.Turns == nil
+	return f.leftOver == 0 && !f.report.IsLocked && !f.leased.hasSurplus() && !f.hasStaged && f.request.Turns == nil
 }
 
 // leaseEvents fills f in one round trip, and repeats it if the group's settings have changed.
 func (g *group) leaseEvents(ctx context.Context, f *fetchAttempt) error {
 	for {
+		if err := g.readLockTime(ctx, f); err != nil {
+			return err
+		}
 		err := g.fetchPool.roundTrip(ctx, writing, func(batch *pgx.Batch) {
 			if f.leases > 0 { // the previous attempt failed after leasing events
 				g.noteUnreturned(f.plan, nil)
 			}
-			*f = fetchAttempt{request: f.request, config: g.config.Load(), leased: leasedEvents{maxBytes: f.request.MaxBytes}}
+			*f = fetchAttempt{request: f.request, now: f.now, config: g.config.Load(), leased: leasedEvents{maxBytes: f.request.MaxBytes}}
 			f.plan = storeparts.NewFetch(f.request, storeparts.Group{Partitions: g.stream.partitions}, time.Time{})
 			g.queueLease(batch, f)
 			batch.Queue("COMMIT AND CHAIN") // unlocks the cursor
@@ -152,7 +157,7 @@ func (g *group) leaseEvents(ctx context.Context, f *fetchAttempt) error {
 }
 
 func (g *group) queueLease(batch *pgx.Batch, f *fetchAttempt) {
-	partitions := f.plan.Order(g.fetches.Add(1))
+	partitions := f.listUnlocked(f.plan.Order(g.fetches.Add(1)))
 	// Read the last known sequences before the call, so that a concurrent fetch can't make the log appear to shrink.
 	knownEnds := make([]int64, len(g.ends))
 	for _, partition := range partitions {

@@ -50,6 +50,7 @@ func (g *group) listPending(ctx context.Context, r store.PendingRequest) ([]stor
 			pending.Consumer = e.Consumer
 			pending.Until = time.UnixMicro(e.Until).UTC()
 		}
+		pending.HasExpiredLease = e.Consumer != "" && e.Until <= e.Now
 		page = append(page, pending)
 	}
 	return page, nil

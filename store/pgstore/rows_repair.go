@@ -46,6 +46,9 @@ func (g *group) repair(ctx context.Context, r store.RepairRequest) (total int64,
 	if err := s.checkPartitions(slices.Collect(maps.Keys(remaining))); err != nil {
 		return 0, err
 	}
+	if r.LockToken != 0 && len(remaining) == 1 {
+		return g.repairWithLock(ctx, &r, storeparts.RepairPartitions(r, s.partitions)[0])
+	}
 	for isFirst := true; isFirst || len(remaining) > 0; isFirst = false {
 		changed, err := g.takeRepairStep(ctx, &r, remaining)
 		if err != nil && !isFirst {

@@ -40,7 +40,7 @@ func (f *fetch) reportLeftOver(partitions int) {
 		return
 	}
 	f.report.IsCaughtUp = f.left.newEvents < backlogEvents
-	isAtEnd := f.left.visited == partitions && f.left.newEvents == 0 && !f.isFull() && !f.report.KeyWaits
+	isAtEnd := f.left.visited == partitions && f.left.newEvents == 0 && !f.isFull() && !f.report.KeyWaits && !f.report.IsLocked
 	// LeavesNothing makes the consumer wait for a notification, which requires blocking reads.
 	f.report.LeavesNothing = isAtEnd && !f.options.WithoutBlockingReads
 }

@@ -36,8 +36,8 @@ type fetchReply struct {
 	dead      []int64 // for each new dead letter: the sequence, the attempts, and 1 if an operator gave it up
 
 	// See [store.FetchReport].
-	suspectDue, keyWaits     bool
-	skipped, missed, deleted int64
+	suspectDue, keyWaits, isLocked bool
+	skipped, missed, deleted       int64
 
 	// parkedSoFar is how many waiting events the script indexed (lanes.lua), if it left more for the next fetch.
 	parkedSoFar int64
@@ -98,6 +98,8 @@ func (r *fetchReply) setPart(name, value any) bool {
 		r.suspectDue = true
 	case "key_waits":
 		r.keyWaits = true
+	case "locked":
+		r.isLocked = true
 	case "skipped":
 		r.skipped = number
 	case "parked_so_far":
@@ -170,6 +172,7 @@ func (f *fetch) addToReport(partition int, r *fetchReply) {
 	f.report.Missed += r.missed
 	f.report.Deleted += r.deleted
 	f.report.KeyWaits = f.report.KeyWaits || r.keyWaits
+	f.report.IsLocked = f.report.IsLocked || r.isLocked
 	for event := range slices.Chunk(r.dead, deadFields) {
 		sequence, attempts, wasGivenUp := event[0], int(event[1]), event[2] == 1
 		reason := ledger.ReasonProcessEnded

@@ -55,7 +55,7 @@ func (rs *redisStore) repairRanges(ctx context.Context, g *group, r store.Repair
 		partitions := slices.Sorted(maps.Keys(left))
 		calls := make([]*call, len(partitions))
 		for i, p := range partitions {
-			c, err := rs.newRepairCall(g, p, r.Action, left[p])
+			c, err := rs.newRepairCall(g, p, &r, left[p])
 			if err != nil {
 				return 0, err
 			}
@@ -86,14 +86,17 @@ func (rs *redisStore) repairRanges(ctx context.Context, g *group, r store.Repair
 
 // newRepairCall returns a call for a limited number of a partition's ranges. replay.lua works backwards and gets the
 // last ranges, and the other scripts get the first.
-func (rs *redisStore) newRepairCall(g *group, partition int, action store.RepairAction, ranges []store.Range) (*call, error) {
+func (rs *redisStore) newRepairCall(g *group, partition int, r *store.RepairRequest, ranges []store.Range) (*call, error) {
 	const most = 2000 // ranges per call, to avoid blocking the server
 	first := ranges[:min(most, len(ranges))]
 	last := ranges[max(0, len(ranges)-most):]
 	keys := &g.keys[partition]
+	action := r.Action
 	switch action {
 	case store.Replay, store.Redrive:
-		return newCall(replayScript, keys.all(), appendRanges(last, g.name, formatBool(action == store.Redrive))...), nil
+		args := appendRanges(last, g.name, formatBool(action == store.Redrive),
+			rs.testTime(), formatInt(r.LockToken), formatInt(store.LockMargin.Milliseconds()))
+		return newCall(replayScript, keys.all(), args...), nil
 	case store.Discard:
 		return newCall(discardScript, []string{keys.dead, keys.state}, appendRanges(first)...), nil
 	case store.RetryNow, store.Wake, store.GiveUp, store.GiveUpInFlight:

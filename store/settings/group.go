@@ -27,6 +27,7 @@ type Group struct {
 	Holds      []ProcessHolds     `json:"holds,omitempty"`
 	Announced  Announced          `json:"announced,omitzero"`
 	History    store.History      `json:"history,omitzero"`
+	Lock       Lock               `json:"lock,omitzero"`
 
 	hasDefaultOrdering bool // nobody has chosen the ordering
 	filterAuthor       filterAuthor
@@ -71,6 +72,9 @@ func NewGroup(ctx context.Context, wanted rheo.GroupConfig) (Group, error) {
 	}
 	changes.FindTrace[rheo.GroupConfig](ctx).Report(changes.Result[rheo.GroupConfig]{IsNew: true, After: config})
 	g := Group{GroupConfig: config, History: newHistory(ctx, &config.Filter), filterRecord: newFilterRecord(&config)}
+	if config.Ordering == rheo.OrderingKey {
+		g.History.Erasures = listEarlierErasures(ctx)
+	}
 	g.hasDefaultOrdering = wanted.Ordering == "" && wanted.MaxPerKey == 0 // MaxPerKey implies OrderingNone
 	// Without a filter or a revision there is no author to record, because any program may still set the first filter.
 	if hasFilter(&wanted) || wanted.Revision > 0 {

@@ -35,6 +35,17 @@ func newHistory(ctx context.Context, filter *rheo.Filter) store.History {
 	return history
 }
 
+// listEarlierErasures records that a new group can't have handled the events that are already erased.
+func listEarlierErasures(ctx context.Context) map[int]store.Erasures {
+	erasures := make(map[int]store.Erasures)
+	for partition, last := range changes.FindProgress(ctx).LogEnd {
+		if last > 0 {
+			erasures[partition] = store.Erasures{Known: last}
+		}
+	}
+	return erasures
+}
+
 // ChangeHistory returns the edit for [store.HistoryKeeper.ChangeHistory]. It is not recorded as a configuration change.
 func ChangeHistory(change store.HistoryChange) GroupEdit {
 	return func(g Group) (Group, error) {
@@ -62,6 +73,8 @@ func ChangeHistory(change store.HistoryChange) GroupEdit {
 			cutSpan(h.Discarded, partition, after)
 		}
 		setSkips(&h, skips)
+		changes.AddErasures(&h, change.Erasures)
+		h.UsesInbox = h.UsesInbox || change.UsesInbox
 		filters := g.editFilters(&change)
 		if !reflect.DeepEqual(filters, changes.ListFilters(&h)) { // the database may have reformatted the JSON
 			h.Filters = encodeFilters(filters)
@@ -123,5 +136,6 @@ func cloneHistory(h store.History) store.History {
 		h.SkippedBy[cause] = maps.Clone(spans)
 	}
 	h.Discarded = maps.Clone(h.Discarded)
+	h.Erasures = maps.Clone(h.Erasures)
 	return h
 }

@@ -44,16 +44,17 @@ func (g Group) hasLimits(now time.Time) bool {
 	return limits.Rate.Events > 0 || limits.RatePerKey.Events > 0 || limits.HasPausedKeys || limits.WaitsUntil > now.UnixMicro()
 }
 
-// AddAnnounced adds the announced limits to the result of delivery.EncodeConfig. A store that passes on the whole
-// document does not need it.
+// AddAnnounced adds the announced limits and the partition lock to the result of delivery.EncodeConfig. A store that
+// passes on the whole document does not need it.
 func (g Group) AddAnnounced(encoded string) string {
-	if g.Announced == (Announced{}) {
+	if g.Announced == (Announced{}) && g.Lock == (Lock{}) {
 		return encoded
 	}
-	field := struct {
-		Announced Announced `json:"announced"`
-	}{g.Announced}
-	encoded, err := KeepUnknown(encoded, field)
+	fields := struct {
+		Announced Announced `json:"announced,omitzero"`
+		Lock      Lock      `json:"lock,omitzero"`
+	}{g.Announced, g.Lock}
+	encoded, err := KeepUnknown(encoded, fields)
 	if err != nil {
 		panic(err) // cannot happen: Rheo produced this JSON itself
 	}

@@ -114,6 +114,9 @@ func (m *model) checkPending(g *modelGroup) {
 			if e.isInFlight(now) {
 				want.Consumer = "consumer"
 			}
+			if e.state == leased && !e.isInFlight(now) { // the store may already have ended the expired lease
+				want.HasExpiredLease = got.HasExpiredLease
+			}
 			if now.Before(e.at) {
 				want.Until = e.at
 			}

@@ -152,8 +152,8 @@ local function run(fetch)
     return failure
   end
   fetch.progress = progress
-  if progress.is_paused then
-    return new_reply(fetch, {})
+  if progress.is_paused or progress.is_locked then
+    return new_reply(fetch, {locked = progress.is_locked})
   end
   load_lanes(fetch)
   local only_parks = fetch.round_robin and fetch.round_robin.per_key == 0

@@ -18,7 +18,7 @@ local function read_progress(fetch)
   end
   local names = {
     'position', 'cursor', 'waits', 'lapses', 'ordered', 'sweep', 'suspects', 'behind', 'paused_until', 'id', 'attempts', 'filter', 'ranks', 'sorted',
-    'odd', 'seeks_until', 'limits', 'fence',
+    'odd', 'seeks_until', 'limits', 'fence', 'locked_until',
   }
   local stored = {}
   for i, value in ipairs(call('HMGET', fetch.state, unpack(names))) do
@@ -59,6 +59,7 @@ local function read_progress(fetch)
     fence = tonumber(stored.fence or 0), -- changes on reconfiguration, seek or replay, to force refiltering
     -- A seek in progress also pauses the group.
     is_paused = is_paused(stored.paused_until, fetch.now) or is_paused(stored.seeks_until, fetch.now),
+    is_locked = is_paused(stored.locked_until, fetch.now),
     is_filter_confirmed = is_digest_current and is_same_filter,
     -- A different digest means that the process has cached an outdated filter. The fetch then asks the caller to filter
     -- the events, which makes it reload the group.

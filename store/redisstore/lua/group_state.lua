@@ -35,10 +35,12 @@
 --   sweep         when to next remove unused Redis consumers
 --   seen          when a process last reported running the group's consumers; only partition 0's value counts
 --   seeks_until   during a seek that takes several calls, the time in µs until which fetches are paused
+--   lock_token    the last holder of the partition's lock (lock_partition.lua)
+--   locked_until  when that lock expires, in µs; missing once it has been released
 
 local PARKED_PREFIX = 'parked '
 
--- is_paused takes the value of paused_until or seeks_until, which may be missing.
+-- is_paused takes the value of paused_until, seeks_until or locked_until, which may be missing.
 local function is_paused(until_micros, now)
   return until_micros and now < floor(until_micros / 1000)
 end

@@ -1,6 +1,7 @@
 -- Redelivers ranges of one partition to a group, with attempts reset: either all the events, or only the dead letters.
 -- KEYS: metadata, log, the group's keys (group_keys.lua)
--- ARGV: group; 1 for dead letters only; the first and last sequence of each range, in ascending order
+-- ARGV: group; 1 for dead letters only; test clock or ''; the lock's token, or 0; store.LockMargin in ms; the first and
+--       last sequence of each range, in ascending order
 -- Returns the number of events to be redelivered, and the bounds of what is left for the next call (repair.go). The
 -- script works backwards, so the lower bound is always 1.
 --
@@ -11,10 +12,10 @@
 --
 -- No event after the position may be pending, or it would be delivered twice: once as pending and once as new. Both
 -- ways must also clear the events' dead letters, last errors, strikes and lane entries.
--- Includes: group_keys.lua, lanes.lua
+-- Includes: group_keys.lua, group_state.lua, lanes.lua
 
 local MAX_CHANGED = 2000 -- pending rows added or removed per call, to avoid blocking the server (TestLargeReplay)
-local FIRST_RANGE = 3
+local FIRST_RANGE = 6
 
 local group, meta = read_group(ARGV[1])
 local dead_only = ARGV[2] == '1'
@@ -25,6 +26,12 @@ end
 local stored_position, stored_cursor, ranks = unpack(call('HMGET', group.state, 'position', 'cursor', 'ranks'))
 if not stored_position then
   return missing_key('LOSTGROUP', group.state)
+end
+if ARGV[4] ~= '0' then
+  local holder, locked_until = unpack(call('HMGET', group.state, 'lock_token', 'locked_until'))
+  if holder ~= ARGV[4] or not is_paused(locked_until, current_time(ARGV[3]) + ARGV[5]) then
+    return redis.error_reply('LOCKLOST the lock has expired')
+  end
 end
 local oldest = tonumber(stored_first or 1)
 local last_had = min(tonumber(stored_cursor), tonumber(stored_high)) -- the last event that can be replayed
