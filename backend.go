@@ -39,6 +39,7 @@ type storeInterfaces struct {
 	confirmer     store.Confirmer
 	drops         store.DropNotifier
 	due           store.DueFinder
+	erased        ErasedReader
 	finisher      store.TxFinisher
 	groupNotifier store.GroupNotifier
 	heartbeats    store.HeartbeatKeeper
@@ -49,6 +50,7 @@ type storeInterfaces struct {
 	keptFinder    store.KeptFinder
 	lastLetters   LastDeadLetterReader
 	limits        store.LimitKeeper
+	locker        store.PartitionLocker
 	notifier      store.Notifier
 	pool          dbpool.UsageReporter
 	quiet         store.QuietFinder
@@ -63,6 +65,7 @@ func newBackend(s Store, observer observe.Observer) *backend {
 	found.confirmer, _ = wrapped.As[store.Confirmer](s)
 	found.drops, _ = wrapped.As[store.DropNotifier](s)
 	found.due, _ = wrapped.As[store.DueFinder](s)
+	found.erased, _ = wrapped.As[ErasedReader](s)
 	found.finisher, _ = wrapped.As[store.TxFinisher](s)
 	found.groupNotifier, _ = wrapped.As[store.GroupNotifier](s)
 	found.heartbeats, _ = wrapped.As[store.HeartbeatKeeper](s)
@@ -73,6 +76,7 @@ func newBackend(s Store, observer observe.Observer) *backend {
 	found.keptFinder, _ = wrapped.As[store.KeptFinder](s)
 	found.lastLetters, _ = wrapped.As[LastDeadLetterReader](s)
 	found.limits, _ = wrapped.As[store.LimitKeeper](s)
+	found.locker, _ = wrapped.As[store.PartitionLocker](s)
 	found.notifier, _ = wrapped.As[store.Notifier](s)
 	found.pool, _ = wrapped.As[dbpool.UsageReporter](s)
 	found.reorderer, _ = wrapped.As[Reorderer](s)
@@ -130,6 +134,7 @@ func (b *backend) canFindDue() bool   { return b.direct.due != nil }
 func (b *backend) canFindQuiet() bool { return b.direct.quiet != nil }
 func (b *backend) canFindKept() bool  { return b.direct.keptFinder != nil }
 func (b *backend) keepsHistory() bool { return b.direct.history != nil }
+func (b *backend) canLock() bool      { return b.direct.locker != nil }
 func (b *backend) canFinishTx() bool  { return b.direct.finisher != nil }
 
 // PoolUsage returns the zero value for a store without a connection pool.

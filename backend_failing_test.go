@@ -220,3 +220,11 @@ func (failingLog) HasIndexFor(context.Context, store.QueryRequest) (bool, error)
 func (failingLog) Query(context.Context, store.QueryRequest, map[int]store.Range) ([]Event, bool, error) {
 	return nil, false, errFailing
 }
+
+func (failingStore) LockPartition(context.Context, store.LockRequest) (store.LockResult, error) {
+	return store.LockResult{}, errFailing
+}
+
+func (failingStore) ReadErased(context.Context, store.ReadRequest) ([]Event, error) {
+	return nil, errFailing
+}

@@ -98,6 +98,16 @@ func (b *backend) ChangeHistory(ctx context.Context, stream, group string, chang
 	return ignoreUnsupported(err)
 }
 
+func (b *backend) LockPartition(ctx context.Context, r store.LockRequest) (store.LockResult, error) {
+	if b.direct.locker == nil {
+		return store.LockResult{}, b.unsupported("lock a partition")
+	}
+	operation := observe.Operation{Name: "store.lock_partition", Stream: r.Stream, Group: r.Group}
+	return observeCall(ctx, b, operation, func(ctx context.Context) (store.LockResult, error) {
+		return b.direct.locker.LockPartition(ctx, r)
+	}, nil)
+}
+
 func (b *backend) SetOrdering(ctx context.Context, stream, group string, ordering Ordering) error {
 	if b.direct.reorderer == nil {
 		return fmt.Errorf("%w: the store %s cannot change the ordering of a group; create a new group",
@@ -130,6 +140,16 @@ func (b *backend) Heartbeats(ctx context.Context) (records []store.Heartbeat, no
 		return records, err
 	}, describeCount)
 	return records, now, err
+}
+
+func (b *backend) ReadErased(ctx context.Context, r store.ReadRequest) ([]Event, error) {
+	if b.direct.erased == nil {
+		return nil, b.unsupported("list erased events")
+	}
+	operation := observe.Operation{Name: "store.read_erased", Stream: r.Stream, Count: r.Limit}
+	return observeCall(ctx, b, operation, func(ctx context.Context) ([]Event, error) {
+		return b.direct.erased.ReadErased(ctx, r)
+	}, describeCount)
 }
 
 func (b *backend) CountKept(ctx context.Context, stream string) (int64, error) {

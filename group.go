@@ -306,9 +306,12 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if err != nil {
 		return err
 	}
+	progress := changes.Progress{LogEnd: stream.Last}
 	if isMissing { // another process may create the group first, with another filter
-		ctx = changes.WithProgress(ctx, changes.Progress{Frontier: make([]int64, len(after)), Cursor: make([]int64, len(after))})
+		progress.Frontier = make([]int64, len(after))
+		progress.Cursor = make([]int64, len(after))
 	}
+	ctx = changes.WithProgress(ctx, progress)
 	// Remember the filter first, because running consumers receive the additional events as soon as it is stored.
 	g.rememberFilter(&c.Filter)
 	result, err := g.storeConfig(ctx, &c, after, before)

@@ -35,9 +35,10 @@ func TestInterruptedRedriveCanBeRepeated(t *testing.T) {
 // priceFeed is a group on one partition, with a store that counts its calls and the events that it reads.
 type priceFeed struct {
 	*testing.T
-	calls *faultstore.Store
-	log   *readCounter
-	group *rheo.Group
+	memory *memstore.Store
+	calls  *faultstore.Store
+	log    *readCounter
+	group  *rheo.Group
 }
 
 type readCounter struct {
@@ -55,7 +56,8 @@ func (c *readCounter) Read(ctx context.Context, r store.ReadRequest) ([]rheo.Eve
 
 func newPriceFeed(t *testing.T, config *rheo.GroupConfig) *priceFeed {
 	t.Helper()
-	f := &priceFeed{T: t, calls: faultstore.New(memstore.New(nil))}
+	f := &priceFeed{T: t, memory: memstore.New(nil)}
+	f.calls = faultstore.New(f.memory)
 	f.log = &readCounter{Store: f.calls}
 	stream, err := rheo.New(f.log, &rheo.Options{Logger: slog.New(slog.DiscardHandler)}).EnsureStream(t.Context(), "prices", nil)
 	f.check(err)

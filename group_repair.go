@@ -277,18 +277,29 @@ func (g *Group) continueRepair(ctx context.Context, changed int64, action store.
 
 // sendRepair performs one step, adds its events to changed, and reports the progress.
 func (g *Group) sendRepair(ctx context.Context, changed int64, action store.RepairAction, ranges map[int][]store.Range) (int64, error) {
-	var n int64
-	err := g.followRepair(ctx, action, ranges, func() (err error) {
-		n, err = g.stream.client.store.Repair(ctx, store.RepairRequest{Stream: g.stream.name, Group: g.name, Action: action, Ranges: ranges})
-		return err
-	})
+	n, err := g.storeRepair(ctx, store.RepairRequest{Action: action, Ranges: ranges})
 	if err != nil {
 		return changed, err
 	}
-	if report, _ := ctx.Value(progressKey{}).(func(int64)); report != nil {
-		report(changed + n)
-	}
+	reportProgress(ctx, changed+n)
 	return changed + n, nil
+}
+
+// storeRepair adds the group's names to the request.
+func (g *Group) storeRepair(ctx context.Context, r store.RepairRequest) (n int64, err error) {
+	r.Stream = g.stream.name
+	r.Group = g.name
+	err = g.followRepair(ctx, r.Action, r.Ranges, func() (err error) {
+		n, err = g.stream.client.store.Repair(ctx, r)
+		return err
+	})
+	return n, err
+}
+
+func reportProgress(ctx context.Context, changed int64) {
+	if report, _ := ctx.Value(progressKey{}).(func(int64)); report != nil {
+		report(changed)
+	}
 }
 
 func splitIntoSteps(action store.RepairAction, offsets iter.Seq2[offset, error]) iter.Seq2[map[int][]store.Range, error] {

@@ -29,6 +29,8 @@ func init() {
 		WithReplayEnd:       withReplayEnd,
 		RetryNow:            (*Group).retryEventsNow,
 		EndKeyThrottle:      (*Group).endKeyThrottle,
+		CountStranded:       (*Group).countStranded,
+		FindTrial:           (*Group).findTrial,
 		RaiseAttempts:       (*Group).setRaisedAttempts,
 		SimulateProcess:     func(c *Client) { c.consumers.SimulateProcess() },
 	}

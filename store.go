@@ -144,7 +144,7 @@ type Store interface {
 func (f *Filter) Predicates() ([]store.Predicate, error) { return f.parse() }
 
 // ErasedReader is an optional interface for a [Store] that can list erased events. Exports and copies use it to
-// preserve the IDs of those events.
+// preserve the IDs of those events. Without it, an erasure by key holds back a redrive as any other erasure does.
 type ErasedReader interface {
 	// ReadErased returns the erased events among the r.Limit sequence numbers after r.After, in order. Each has its
 	// ID, type, timestamp and position.

@@ -38,6 +38,9 @@ import (
 // Note that a nil list counts as unset, leaving the other fields to select the events. If your list of keys might
 // be nil, use [Stream.EraseKeys].
 //
+// In an ordered group, an erased event may have overtaken any earlier dead letter of its partition, so [Group.Redrive]
+// leaves those. Under [OrderingKey], that doesn't apply if the filter has nothing but keys.
+//
 // An erasure takes several steps, and returns [ErrAmbiguous] if it is interrupted between them. Retry until it
 // succeeds.
 //
@@ -71,10 +74,12 @@ const keysPerStatement = 1000
 type erasure struct {
 	stream     *Stream
 	streamID   string
-	erased     int64       // number of events
-	hasChanged bool        // rate limit or circuit breaker records may have changed, even if erased is 0
-	jobs       *jobErasure // nil until the stream has been read
-	classes    []*erasure  // in the streams of a queue's priorities
+	erased     int64         // number of events
+	hasChanged bool          // rate limit or circuit breaker records may have changed, even if erased is 0
+	jobs       *jobErasure   // nil until the stream has been read
+	classes    []*erasure    // in the streams of a queue's priorities
+	isByKey    bool          // the filter has nothing but keys
+	reach      map[int]int64 // the last selected event of each partition, unless isByKey
 }
 
 func (e *erasure) result(err error) (int64, error) {
@@ -123,6 +128,8 @@ func (e *erasure) eraseEvents(ctx context.Context, filter Filter) error {
 
 func (e *erasure) eraseInStream(ctx context.Context, filter Filter) error {
 	s := e.stream
+	e.isByKey = hasOnlyKeys(filter)
+	e.reach = make(map[int]int64)
 	groups, err := s.client.store.Groups(store.AllowPending(ctx), s.name)
 	if err != nil {
 		return err
@@ -138,11 +145,14 @@ func (e *erasure) eraseInStream(ctx context.Context, filter Filter) error {
 	if err != nil {
 		return err
 	}
+	if err := e.noteReach(ctx, groups); err != nil {
+		return err
+	}
 	if err := e.eraseKept(ctx, e.streamID, groups, filter); err != nil {
 		return err
 	}
 	e.jobs.eraseMatching(ctx, filter)
-	if hasOnlyKeys(filter) { // a key can be paused even if the stream has no events for it
+	if e.isByKey { // a key can be paused even if the stream has no events for it
 		if err := e.eraseLimitKeys(ctx, groups, filter.Keys); err != nil {
 			return err
 		}
@@ -224,6 +234,13 @@ func (e *erasure) eraseEach(ctx context.Context, streamID string, groups []Group
 		keys = nil
 		e.jobs.eraseJobsOf(ctx, groups, withJobs)
 		withJobs = nil
+		last := make(map[int]int64)
+		for _, at := range offsets {
+			last[at.partition] = max(last[at.partition], at.sequence)
+		}
+		if err := e.noteErasure(ctx, groups, last); err != nil {
+			return err
+		}
 		n, err := s.client.store.Erase(ctx, store.EraseRequest{Stream: s.name, StreamID: streamID, Ranges: rangesOf(offsets)})
 		e.erased += n
 		offsets = offsets[:0]

@@ -119,6 +119,7 @@ func asDeadLetters(failures []failure) []rheo.DeadLetter {
 	letters := make([]rheo.DeadLetter, len(failures))
 	for i := range failures {
 		letters[i].Event = failures[i].event()
+		letters[i].Key = failures[i].Key
 	}
 	return letters
 }
@@ -166,8 +167,8 @@ func (v *view) offer(name string, s selection, chosen ...failure) offer {
 
 // offerTrial returns the button that redrives one dead letter of a selection without a confirmation.
 func offerTrial(g *rheo.GroupInfo, s selection, trial position) offer {
-	s = s.only(trial)
-	url := redrive + "?" + s.query().Encode() + "&" + newSteadyFields(g, &s, s.Events).Encode()
+	only := s.only(trial)
+	url := formatTrialURL(s, trial) + "&" + newSteadyFields(g, &only, only.Events).Encode()
 	return offer{Label: "Try one first", URL: url, IsPost: true, IsMain: true, CanClick: true}
 }
 

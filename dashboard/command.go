@@ -50,7 +50,7 @@ func formatCommand(words ...string) string {
 
 // actionCommand returns the rheo command that applies an action to the chosen failures, and to no others, or "" if there
 // is no short one.
-func (v *view) actionCommand(name string, s selection, chosen []failure) string {
+func (v *view) actionCommand(name string, s selection, chosen []failure, moreFlags ...string) string {
 	if len(chosen) == 0 {
 		return ""
 	}
@@ -69,7 +69,7 @@ func (v *view) actionCommand(name string, s selection, chosen []failure) string 
 	if !ok {
 		return ""
 	}
-	return v.Command(name, []string{s.Stream, s.Group}, flags...)
+	return v.Command(name, []string{s.Stream, s.Group}, append(flags, moreFlags...)...)
 }
 
 // selectLetters returns the flags of the search and the reason if those select the same dead letters, or else a list.

@@ -22,6 +22,9 @@ type confirmPage struct {
 	Back        string
 	TryOne      string        // the URL that redrives only the first event
 	Ordering    rheo.Ordering // set only for a redrive in an ordered group
+	// OutOfOrderCommand replaces Command while the user allows any order.
+	OutOfOrderCommand string
+	Warning           string
 }
 
 func (v *view) loadConfirm(ctx context.Context) (any, error) {
@@ -69,8 +72,13 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 	if _, ok := keyActions[a.Name]; ok {
 		return page, v.explainKeyAction(ctx, page, a, &g, chosen)
 	}
+	if a.Name == redrive {
+		page.Text += v.describePausedKeys(ctx, &g, asDeadLetters(chosen))
+	}
 	if a.Name == redrive && isOrdered(&g.Config) {
 		page.Ordering = g.Config.Ordering
+		page.Warning = v.describeStranded(ctx, s.groupID, chosen)
+		page.OutOfOrderCommand = v.actionCommand(a.Name, listed, chosen, "--out-of-order")
 	}
 	if a.Name == discard {
 		replayable, err := v.describeReplayable(ctx, s.Stream, chosen)
@@ -80,7 +88,7 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 		page.Text += " " + replayable
 	}
 	if a.Name == redrive && len(chosen) > 1 && len(s.Events) == 0 {
-		page.TryOne = redrive + "?" + s.only(findEarliest(chosen)).query().Encode()
+		page.TryOne = formatTrialURL(s, findEarliest(chosen))
 	}
 	return page, nil
 }

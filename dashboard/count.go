@@ -36,10 +36,11 @@ func newFields(g *rheo.GroupInfo, counted []position) url.Values {
 	return url.Values{ticketField: {string(newTicket())}, groupField: {identifyGroup(g)}, countedField: {encodePositions(counted)}}
 }
 
-// newSteadyFields is like newFields, for a live page.
+// newSteadyFields is like newFields, for a live page. The ticket changes with the group's dead letters, because a trial may
+// redrive another event than the counted one.
 func newSteadyFields(g *rheo.GroupInfo, s *selection, counted []position) url.Values {
 	fields := newFields(g, counted)
-	subject := s.query().Encode() + fields.Get(groupField) + fields.Get(countedField)
+	subject := s.query().Encode() + fields.Get(groupField) + fields.Get(countedField) + fmt.Sprint(" ", g.DeadLetters, g.LastFailedAt.UnixMicro())
 	fields.Set(ticketField, string(newSteadyTicket(subject)))
 	return fields
 }

@@ -3,9 +3,13 @@ package dashboard
 import (
 	"context"
 	"errors"
+	"html"
 	"net/http"
+	"net/http/httptest"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/rheo-go/rheo"
 )
@@ -74,5 +78,85 @@ func TestPagesOfOrderedGroup(t *testing.T) {
 		if strings.Contains(b.see("replay?stream=prices&group=index&key=a"), "before=") {
 			t.Error("the replay of an ordered group leaves out the newest events")
 		}
+	})
+}
+
+// findTrialURL returns the URL of a list's button "Try one first", which contains the whole form.
+func (b *testbed) findTrialURL() string {
+	before, _, _ := strings.Cut(b.see("letters?stream=prices&group=index", "Try one first"), "Try one first")
+	url, _, _ := strings.Cut(before[strings.LastIndex(before, "redrive?"):], `"`)
+	return html.UnescapeString(url)
+}
+
+func (b *testbed) expectBody(w *httptest.ResponseRecorder, status int, want ...string) {
+	b.Helper()
+	for _, text := range want {
+		if w.Code != status || !strings.Contains(w.Body.String(), text) {
+			b.Errorf("the response has the status %d, or no %q:\n%s", w.Code, text, w.Body)
+		}
+	}
+}
+
+func TestTrialSkipsOvertakenLetters(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		index := b.rejectPrices()
+		for _, want := range []string{"0-3", "0-4", "0-5", "0-7"} {
+			w := b.post(b.findTrialURL(), "")
+			if next := w.Header().Get("Location"); !strings.HasPrefix(next, "try?") || !strings.Contains(next, "event="+want+"&") {
+				t.Fatalf("the trial of %s leads to %q:\n%s", want, next, w.Body)
+			}
+		}
+		must(index.Stream().Append(b.Context(), rheo.Event{Key: "e"}, rheo.Event{Key: "e"}))
+		b.consume(index, func(_ context.Context, d *rheo.Delivery) error {
+			if d.Sequence == 8 {
+				return rheo.Reject(errors.New("no such price"))
+			}
+			return nil
+		})
+		for range 2 {
+			b.expectBody(b.post(b.findTrialURL(), ""), http.StatusConflict, "2 dead letters were not redriven")
+		}
+	})
+}
+
+func TestChoiceOfAnyOrderIsKept(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		index := b.rejectPrices()
+		dialog := b.see("confirm?action=redrive&all=yes&stream=prices&group=index", " --out-of-order</code>")
+		_, trial, _ := strings.Cut(dialog, `formaction="`)
+		trial, _, _ = strings.Cut(trial, `"`)
+		w := b.submit(regexp.MustCompile(` action="redrive[^"]*"`).ReplaceAllLiteralString(dialog, ` action="`+trial+`"`), "out-of-order=yes")
+		page := b.see(w.Header().Get("Location"), "event 2", "Redrive the other 4 out of order", `name="out-of-order" value="yes"`)
+		b.submit(page, "")
+		if left := must(index.Info(b.Context())).DeadLetters; left != 0 {
+			t.Errorf("%d dead letters are left", left)
+		}
+	})
+}
+
+func TestRedriveWarnsOfStrandedLetters(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		index := b.rejectPrices()
+		const dialog = "confirm?action=redrive&stream=prices&group=index&"
+		const warning = "This will overtake 1 earlier dead letter of the same key"
+		if strings.Contains(b.see(dialog+"all=yes"), "will overtake") {
+			t.Error("a redrive of all dead letters has a warning")
+		}
+		w := b.submit(b.see(dialog+"event=0-7", warning), "") // as a button without a confirmation would
+		b.see(w.Header().Get("Location"), warning)
+		if left := must(index.Info(b.Context())).DeadLetters; left != 5 {
+			t.Errorf("%d dead letters are left", left)
+		}
+	})
+}
+
+func TestRedriveMentionsAPausedKey(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		if err := b.rejectPrices().PauseKey(b.Context(), "c", "unpaid", time.Time{}); err != nil {
+			t.Fatal(err)
+		}
+		const note = "The key &#34;c&#34; is paused"
+		dialog := b.see("confirm?action=redrive&all=yes&stream=prices&group=index", note)
+		b.expectBody(b.submit(dialog, "out-of-order=no"), http.StatusConflict, note)
 	})
 }

@@ -24,9 +24,10 @@ const auditMessage = "somebody has changed events in the dashboard"
 type outcome struct {
 	group                 *rheo.GroupInfo // as it was before; nil if the action was refused
 	counted, chosen, done int
-	message               string // replaces the usual first sentence
-	more                  string // further sentences, each of which starts with a space
-	isCut                 bool   // the events couldn't all be read in time
+	letters               []failure // the chosen ones
+	message               string    // replaces the usual first sentence
+	more                  string    // further sentences, each of which starts with a space
+	isCut                 bool      // the events couldn't all be read in time
 }
 
 // servePost performs the named action, and shows its result.
@@ -60,10 +61,22 @@ func (v *view) serveAction(ctx context.Context, w http.ResponseWriter, r *http.R
 	if a.Name == replay && v.recountChangedReplay(w, r) || a.Name == pauseKey && v.askAboutSpaces(w, r) {
 		return
 	}
+	if a.Name == redrive {
+		isAnswered, err := v.prepareRedrive(ctx, w, r, &s)
+		if err != nil {
+			v.serveFailure(w, r, nothingChanged, err, s.returnURL(a))
+		}
+		if err != nil || isAnswered {
+			return
+		}
+	}
 	began := time.Now()
 	result, err := v.perform(ctx, a, &s, r.Form)
 	v.reads.forget()
 	left := redriveplan.New(ctx, v.group(s.groupID), err)
+	if a.Name == redrive && result.done > 0 {
+		result.more += v.describePausedKeys(ctx, result.group, left.DropLeft(asDeadLetters(result.letters)))
+	}
 	if err == nil || left != nil || result.done > 0 || errors.Is(err, rheo.ErrAmbiguous) {
 		v.logAction(ctx, a, &s, r.Form, result.done)
 	}
@@ -87,6 +100,9 @@ func (v *view) serveAction(ctx context.Context, w http.ResponseWriter, r *http.R
 			next = "try"
 			q = s.query()
 			q.Set(redrivenField, began.UTC().Format(time.RFC3339Nano))
+			if r.Form.Get(outOfOrderField) == "yes" {
+				q.Set(outOfOrderField, "yes")
+			}
 		}
 		message := cmp.Or(result.message, countOf(result.done, a.Thing)+" "+a.Past+".") + result.more
 		v.serveSuccess(w, r, ticket(r.Form.Get(ticketField)), message, next, q)
@@ -150,7 +166,7 @@ func (v *view) runOnCounted(ctx context.Context, a action, g *rheo.GroupInfo, s 
 		ctx = rheo.AllowOutOfOrder(ctx)
 	}
 	done, err := a.run(ctx, v.group(s.groupID), chosen)
-	return outcome{counted: len(isCounted), chosen: len(chosen), done: done, isCut: found.isCut}, err
+	return outcome{counted: len(isCounted), chosen: len(chosen), letters: chosen, done: done, isCut: found.isCut}, err
 }
 
 // describePart returns the title of a page about an action that has done less than it should.
@@ -186,4 +202,16 @@ func (v *view) describePause(ctx context.Context, a action, g *rheo.GroupInfo) s
 		return " A handler has throttled the group, so it gets nothing until the throttle ends or you resume it."
 	}
 	return ""
+}
+
+// describePausedKeys is like describePause for the keys of dead letters.
+func (v *view) describePausedKeys(ctx context.Context, g *rheo.GroupInfo, letters []rheo.DeadLetter) string {
+	if !g.HasLimits {
+		return ""
+	}
+	text := redriveplan.DescribePausedKeys(ctx, v.group(groupID{g.Stream, g.Name}), letters)
+	if text == "" {
+		return ""
+	}
+	return " " + text
 }

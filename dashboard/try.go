@@ -106,6 +106,10 @@ func (v *view) offerRest(ctx context.Context, page *tryPage, g *rheo.GroupInfo, 
 		page.Rest = &offer{
 			Label: "Redrive the other " + formatNumber(rest), URL: redrive + "?" + s.query().Encode(), IsPost: true, IsMain: page.State == stateDone,
 		}
+		if v.Query.Get(outOfOrderField) == "yes" {
+			page.Fields.Set(outOfOrderField, "yes")
+			page.Rest.Label += " out of order"
+		}
 	}
 	return err
 }

@@ -152,8 +152,32 @@ func (r *eraser) fillPartition(ctx context.Context, partition int, erased, known
 	if len(positions) == 0 {
 		return nil
 	}
-	_, err = r.to.store.Erase(ctx, store.EraseRequest{Stream: r.to.name, Ranges: positions.sortRanges()})
+	ranges := positions.sortRanges()
+	err = r.to.noteErasure(ctx, ranges)
+	if err == nil {
+		_, err = r.to.store.Erase(ctx, store.EraseRequest{Stream: r.to.name, Ranges: ranges})
+	}
 	r.mayHaveStandIns = err != nil
+	return err
+}
+
+// noteErasure tells the groups that have vouched for some of the log that events are about to be erased there, and not by
+// their key; see [store.Erasures].
+func (s *side) noteErasure(ctx context.Context, ranges map[int][]store.Range) error {
+	keeper, ok := wrapped.As[store.HistoryKeeper](s.store)
+	if !ok {
+		return nil
+	}
+	change := store.HistoryChange{Erasures: make(map[int]store.Erasures)}
+	for partition, list := range ranges {
+		change.Erasures[partition] = store.Erasures{Reach: list[len(list)-1].To}
+	}
+	groups, err := s.store.Groups(ctx, s.name)
+	for i := 0; i < len(groups) && err == nil; i++ {
+		if len(groups[i].History.Erasures) > 0 {
+			err = keeper.ChangeHistory(ctx, s.name, groups[i].Name, change)
+		}
+	}
 	return err
 }
 

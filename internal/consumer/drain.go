@@ -205,8 +205,8 @@ func (d *Drain) noteFetch(leases []lease.Lease, report *store.FetchReport) {
 	if d == nil {
 		return
 	}
-	// More events may follow skipped or dead ones.
-	d.isEmpty = len(leases) == 0 && report.Skipped == 0 && len(report.Dead) == 0
+	// More events may follow skipped or dead ones, or be in a partition that a redrive has locked for a moment.
+	d.isEmpty = len(leases) == 0 && report.Skipped == 0 && len(report.Dead) == 0 && !report.IsLocked
 	d.mustPoll = true
 	ordering := d.owner.groupConfig().Ordering
 	isBehind := make(map[orderedQueue]bool) // queues that are blocked by an event that was already tried

@@ -1,5 +1,5 @@
-// Package redriveplan builds the advice that the command line and the dashboard show when a redrive has left dead
-// letters that later events have overtaken.
+// Package redriveplan builds what the command line and the dashboard say about a redrive: their warnings beforehand, and
+// their advice when it has left dead letters that later events have overtaken.
 package redriveplan
 
 import (
@@ -12,23 +12,31 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/errkind"
+	"github.com/rheo-go/rheo/internal/wording"
+	"github.com/rheo-go/rheo/store"
 )
 
 // fewKeys is the most keys that a suggested replay lists. For more, the advice is a seek.
 const fewKeys = 3
 
-// Plan describes the dead letters that a redrive has left, and the command that redelivers them in order.
+// Plan describes the dead letters that a redrive has left, and the steps that redeliver them in order.
 type Plan struct {
 	Left []errkind.LeftLetter
 	// Problem is a clause that starts with the number of dead letters.
 	Problem string
-	// Purpose is a sentence that introduces the command, without its colon.
+	Steps   []Step
+}
+
+// Step is either a rheo command or a statement for the user's own database.
+type Step struct {
+	// Purpose is a sentence that introduces the step, without its colon.
 	Purpose string
 	// Command, such as "group seek", is followed by Arguments and by Flags, which has pairs of a flag and its value.
 	// None of them is quoted.
 	Command   string
 	Arguments []string
 	Flags     []string
+	SQL       string
 }
 
 // New returns nil unless err is the error of a redrive that has left overtaken dead letters.
@@ -37,39 +45,87 @@ func New(ctx context.Context, group *rheo.Group, err error) *Plan {
 	if !errors.As(err, &overtaken) {
 		return nil
 	}
-	p := &Plan{
-		Left: overtaken.Letters, Problem: overtaken.Explain(),
+	p := &Plan{Left: overtaken.Letters, Problem: overtaken.Explain()}
+	// The replay is correct without these reads, so their errors only make the advice less exact.
+	stream, _ := group.Stream().Info(ctx)
+	info, _ := group.Info(ctx)
+	replay := p.planReplay(ctx, group, overtaken, &stream, &info)
+	p.Steps = []Step{replay}
+	if overtaken.UsesInbox {
+		p.Steps = addInboxSteps(replay, group, info.Paused != "")
+	}
+	return p
+}
+
+func (p *Plan) planReplay(ctx context.Context, group *rheo.Group, overtaken *errkind.OvertakenError, stream *rheo.StreamInfo, info *rheo.GroupInfo) Step {
+	step := Step{
 		Purpose: "To replay in order, which repeats the later events",
 		Command: "replay", Arguments: []string{group.Stream().Name(), group.Name()},
 	}
-	// The replay is correct without the reads below, so their errors only make the advice less exact.
-	stream, _ := group.Stream().Info(ctx)
-	lacksLaterEvents := p.countTrimmed(&stream) > 1
+	lacksLaterEvents := p.countTrimmed(stream) > 1
 	switch {
-	case lacksLaterEvents && overtaken.Unsure > 0:
-		p.Purpose = "Even a replay can therefore overwrite newer data. To replay the events that remain"
+	case overtaken.BeforeErased > 0, lacksLaterEvents && overtaken.BeforeTrimmed > 0:
+		step.Purpose = "Even a replay can therefore overwrite newer data. To replay the events that remain"
 	case lacksLaterEvents: // the newest event of each key remains, because retention removes the oldest first
-		p.Purpose += " except those that retention has removed"
+		step.Purpose += " except those that retention has removed"
 	}
+	first := slices.MinFunc(p.Left, func(a, b errkind.LeftLetter) int { return cmp.Compare(a.Sequence, b.Sequence) }).Sequence
+	fromFirst := []string{"--where", "sequence >= " + strconv.FormatInt(first, 10)}
 	keys := p.listKeys()
 	if overtaken.Unit == string(rheo.OrderingKey) && len(keys) <= fewKeys {
 		for _, key := range keys {
-			p.Flags = append(p.Flags, "--key", key)
+			step.Flags = append(step.Flags, "--key", key)
 		}
-		p.Flags = append(p.Flags, p.selectFromFirst()...)
-		return p
+		step.Flags = append(step.Flags, fromFirst...)
+		return step
 	}
 	// A seek is atomic. During a large replay, consumers could handle a new event before the old ones are reopened.
 	// However, only a replay reaches the dead letters that have been trimmed from the log.
-	p.Purpose += ", whatever their key"
-	position, err := findSeekPosition(ctx, group)
-	if err != nil || p.countTrimmed(&stream) > 0 {
-		p.Flags = p.selectFromFirst()
-		return p
+	after, err := findSeekPosition(ctx, group, info)
+	if err != nil || len(after) == 0 || p.countTrimmed(stream) > 0 {
+		step.Flags = fromFirst
+		after = slices.Repeat([]int64{first - 1}, len(info.Partitions))
+	} else {
+		step.Command = "group seek"
+		step.Arguments = append(step.Arguments, formatPosition(after))
 	}
-	p.Command = "group seek"
-	p.Arguments = append(p.Arguments, position)
-	return p
+	step.Purpose += ", whatever their key"
+	if len(after) > 0 {
+		step.Purpose += " (up to " + wording.Count(countRedelivered(info, after), "event") + " in all)"
+	}
+	return step
+}
+
+// addInboxSteps surrounds the replay with the steps that keep an inbox from running the dead letters and skipping the later
+// events. Without the pause, a new event would get its row between the deletion and the replay, and be skipped.
+func addInboxSteps(replay Step, group *rheo.Group, isPaused bool) []Step {
+	const problem = "The group has an inbox, which would skip the later events in a replay. "
+	names := []string{group.Stream().Name(), group.Name()}
+	deletion := Step{
+		Purpose: "Once no event is in flight, delete the group's rows from the inbox with this SQL statement",
+		SQL:     "DELETE FROM rheo_inbox WHERE stream = " + quoteText(names[0]) + " AND consumer_group = " + quoteText(names[1]) + ";",
+	}
+	if isPaused { // that pause is somebody else's to end
+		deletion.Purpose = problem + "Keep it paused until after the replay. " + deletion.Purpose
+		return []Step{deletion, replay}
+	}
+	pause := Step{Purpose: problem + "First pause it", Command: "group pause", Arguments: names, Flags: []string{"--reason", "replay"}}
+	resume := Step{Purpose: "Then resume the group", Command: "group resume", Arguments: names}
+	return []Step{pause, deletion, replay, resume}
+}
+
+func quoteText(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
+
+// DropLeft removes the dead letters that the redrive has left from letters. The plan may be nil.
+func (p *Plan) DropLeft(letters []rheo.DeadLetter) []rheo.DeadLetter {
+	if p == nil {
+		return letters
+	}
+	isLeft := make(map[store.Place]bool)
+	for _, letter := range p.Left {
+		isLeft[store.Place{Partition: letter.Partition, Sequence: letter.Sequence}] = true
+	}
+	return slices.DeleteFunc(letters, func(l rheo.DeadLetter) bool { return isLeft[store.Place{Partition: l.Partition, Sequence: l.Sequence}] })
 }
 
 // listKeys returns up to fewKeys+1 different keys.
@@ -92,32 +148,39 @@ func (p *Plan) countTrimmed(stream *rheo.StreamInfo) (most int64) {
 	return most
 }
 
-func (p *Plan) selectFromFirst() []string {
-	first := slices.MinFunc(p.Left, func(a, b errkind.LeftLetter) int { return cmp.Compare(a.Sequence, b.Sequence) })
-	return []string{"--where", "sequence >= " + strconv.FormatInt(first.Sequence, 10)}
+// countRedelivered returns how many of the events that the group has reached follow the position.
+func countRedelivered(info *rheo.GroupInfo, after []int64) (count int64) {
+	for partition := range info.Partitions {
+		count += max(info.Partitions[partition].Cursor()-after[partition], 0)
+	}
+	return count
+}
+
+func formatPosition(after []int64) string {
+	sequences := make([]string, len(after))
+	for partition, sequence := range after {
+		sequences[partition] = strconv.FormatInt(sequence, 10)
+	}
+	return strings.Join(sequences, ".")
 }
 
 // findSeekPosition returns the position before each partition's first dead letter or unfinished event. It considers all
 // of the group's dead letters, because if different selections led to different positions, one seek could skip the
 // events that another was about to redeliver.
-func findSeekPosition(ctx context.Context, group *rheo.Group) (string, error) {
-	// Read the frontiers first, so that they cover the events that become dead letters in between.
-	info, err := group.Info(ctx)
-	if err != nil {
-		return "", err
-	}
-	sequences := make([]string, len(info.Partitions))
+//
+// The frontiers in info are older than the dead letters that it reads, so they cover the events that fail in between.
+func findSeekPosition(ctx context.Context, group *rheo.Group, info *rheo.GroupInfo) ([]int64, error) {
+	after := make([]int64, len(info.Partitions))
 	for partition := range info.Partitions {
-		after := info.Partitions[partition].Frontier
+		after[partition] = info.Partitions[partition].Frontier
 		inPartition := rheo.Filter{Where: []rheo.Condition{{Field: "partition", Op: "=", Value: partition}}}
 		for letter, err := range group.DeadLetters(ctx, inPartition) {
 			if err != nil {
-				return "", err
+				return nil, err
 			}
-			after = min(after, letter.Sequence-1)
+			after[partition] = min(after[partition], letter.Sequence-1)
 			break
 		}
-		sequences[partition] = strconv.FormatInt(after, 10)
 	}
-	return strings.Join(sequences, "."), nil
+	return after, nil
 }

@@ -39,6 +39,12 @@ type Funcs[Client, Store, Group, GroupInfo, Delivery, PendingEvent, DeadLetter, 
 	RetryNow func(g *Group, ctx context.Context, events ...PendingEvent) (int, error)
 	// EndKeyThrottle is the second half of rheo.Group.RetryKeyNow.
 	EndKeyThrottle func(g *Group, ctx context.Context, key string) (wasThrottled bool, err error)
+	// CountStranded returns how many other dead letters a redrive of the given ones would leave overtaken, and
+	// what the group orders by.
+	CountStranded func(g *Group, ctx context.Context, letters ...DeadLetter) (count int, unit string, err error)
+	// FindTrial chooses one of an ordered group's dead letters that a redrive would not leave. If it would leave them all,
+	// the error is that of the redrive.
+	FindTrial func(g *Group, ctx context.Context, letters ...DeadLetter) (store.Place, error)
 	// RaiseAttempts sets the MaxAttempts of the group that info describes, on behalf of a job's policy.
 	RaiseAttempts func(g *Group, ctx context.Context, info *GroupInfo, limit int) error
 

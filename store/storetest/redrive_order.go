@@ -21,6 +21,10 @@ func redriveOrderCases() []testCase {
 		{name: "some of a key's dead letters can be redriven without the others", run: redriveOfSomeLetters},
 		{name: "an event that the filter has skipped overtakes nothing", needs: []ability{historyKeeper}, run: notOvertakenByFiltered},
 		{name: "a dead letter stays if later events are erased", run: redriveBeforeErased},
+		{name: "an erasure by key holds back no other key's dead letters", needs: knowsErasures, run: redriveAfterErasureByKey},
+		{name: "any other erasure holds back the dead letters before it", needs: knowsErasures, run: redriveAfterMixedErasures},
+		{name: "an erasure by key holds back an ordered partition", needs: []ability{reorderer}, run: redriveAfterErasureInPartition},
+		{name: "erasures before a group existed hold back nothing", needs: knowsErasures, run: redriveInLaterGroup},
 		{name: "a dead letter stays if later events are trimmed", run: redriveBeforeTrimmed},
 		{name: "a group without order redrives everything", run: redriveWithoutOrder},
 		{name: "an overtaken dead letter can be replayed in order, or redriven on request", run: overtakenHasTwoWaysOn},
@@ -152,15 +156,62 @@ func redriveBeforeErased(s *subject) {
 	s.eraseRanges(map[int][]store.Range{0: {{From: 3, To: 3}}})
 	equal(s, "the error names the erasure", strings.Contains(s.checkRedriveAll(1), "erasure"), true)
 	s.reject("a bug", s.fetchAll("g", 2, 4)...)
-	s.erase("c")
+	s.eraseRanges(map[int][]store.Range{0: {{From: 5, To: 5}}})
 	s.checkRedriveAll(1, 4)
+}
+
+var knowsErasures = []ability{historyKeeper, {"rheo.ErasedReader", func(s *subject) bool { return hasInterface[rheo.ErasedReader](s.store) }}}
+
+func redriveAfterErasureByKey(s *subject) {
+	s.createWithOrdering(rheo.OrderingKey)
+	s.playOutcomes("abcbdcae", "dddfffdf")
+	s.erase("b")
+	s.erase("e", "d")
+	s.checkRedriveAll(3)
+	s.fetchAll("g", 1, 7)
+}
+
+// Event 2 is erased without a record, as by an earlier release, and event 6 by a filter with more than its key.
+func redriveAfterMixedErasures(s *subject) {
+	s.createWithOrdering(rheo.OrderingKey)
+	s.playOutcomes("axbycydz", "dfdfdfdf")
+	s.eraseRanges(map[int][]store.Range{0: {{From: 2, To: 2}}})
+	s.erase("z")
+	message := s.checkRedriveAll(1)
+	equal(s, "the error names only the erasure", strings.Contains(message, "an erasure has") && !strings.Contains(message, "retention"), true)
+	s.reject("a bug", s.fetchAll("g", 3, 5, 7)...)
+
+	filter := sequencesFrom(6)
+	filter.Keys = []string{"y"}
+	_, err := s.stream.Erase(s.Context(), filter)
+	s.noError(err)
+	s.erase("y")
+	s.checkRedriveAll(1, 3, 5)
+}
+
+func redriveAfterErasureInPartition(s *subject) {
+	s.createWithOrdering(rheo.OrderingKey)
+	s.playOutcomes("ab", "df")
+	s.erase("b")
+	s.setOrdering("g", rheo.OrderingPartition)
+	s.checkRedriveAll(1)
+}
+
+func redriveInLaterGroup(s *subject) {
+	s.createStream(1)
+	s.appendKeys("ab")
+	s.erase("b")
+	s.createGroup("g", rheo.GroupConfig{Ordering: rheo.OrderingKey})
+	s.reject("a bug", s.fetchAll("g", 1)...)
+	s.checkRedriveAll()
 }
 
 func redriveBeforeTrimmed(s *subject) {
 	s.createWithOrdering(rheo.OrderingKey)
 	s.playOutcomes("aabbc", "dfddf")
 	s.trimAll(4)
-	s.checkRedriveAll(1)
+	message := s.checkRedriveAll(1)
+	equal(s, "the error names only retention", strings.Contains(message, "retention has") && !strings.Contains(message, "erasure"), true)
 	s.fetchAll("g", 3, 4)
 }
 

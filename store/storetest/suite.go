@@ -208,7 +208,7 @@ func allGroups() []group {
 		{"pause", pauseCases()},
 		{"seek", seekCases()},
 		{"deadletters", deadLetterCases()},
-		{"redrive", redriveOrderCases()},
+		{"redrive", append(redriveOrderCases(), redriveLockCases()...)},
 		{"pending", pendingCases()},
 		{"wait", groupWaitCases()},
 		{"drain", drainCases()},

@@ -46,6 +46,8 @@ func TestRedriveInOrderedGroup(t *testing.T) {
 	b.click("Back to the dead letters")
 	b.click("Redrive 2…")
 	b.do(chromedp.MouseClickXY(b.pointAt(`document.querySelector("dialog [value=yes]")`)))
+	b.see("--out-of-order")
+	b.checkPage("redrive-out-of-order")
 	b.click("Redrive 2 events")
 	b.see("2 events will be delivered again", "No dead letters")
 }

@@ -104,6 +104,7 @@ var pageCommands = map[string]func(tour *commandTour, page, command string){
 
 var (
 	printedCommand = regexp.MustCompile(`<code>(rheo [^<]*)</code>`)
+	hiddenCommand  = regexp.MustCompile(`(?s)<div class="any-order">.*?</code>`) // shown only after the choice "out of order"
 	commandKind    = regexp.MustCompile(`^rheo ((?:group|stream) \S+|jobs (?:show|retry|cancel)\b|\S+)`)
 	buttonLink     = regexp.MustCompile(`<a class="btn[^"]*" href="([^"]*)" data-dialog`)
 	eventRowID     = regexp.MustCompile(`<tr id="e(\d+-\d+)"`)
@@ -121,7 +122,10 @@ func findAllIn(page string, pattern *regexp.Regexp) (found []string) {
 	return found
 }
 
-func findCommands(page string) []string { return findAllIn(page, printedCommand) }
+func findCommands(page string) []string {
+	page = hiddenCommand.ReplaceAllString(page, "")
+	return findAllIn(page, printedCommand)
+}
 
 type servedPages struct {
 	t *testing.T

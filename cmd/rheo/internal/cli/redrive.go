@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,12 +21,17 @@ its ordered partition, is finished or in flight, or if it cannot tell. It
 redrives the others, shows how to replay the rest in order, and exits with 1.
 If an old event cannot overwrite newer data, add --out-of-order.
 
+If the selection would overtake earlier dead letters of the same keys, it warns
+you first, and on a terminal it asks before it continues.
+
 ` + deadLetterFilterHelp
 
 // redrive is the state of the redrive command.
 type redrive struct {
 	filter     deadLetterFilter
 	outOfOrder bool
+	confirmed  bool
+	pauseNote  string            // empty unless a pause holds back what was redriven
 	plan       *redriveplan.Plan // nil unless dead letters were left
 }
 
@@ -34,22 +41,46 @@ func (a *app) newRedriveCommand() *cobra.Command {
 		thing: "dead letter", result: "%s of stream %s will be delivered to group %s again", field: "redriven",
 		ids: &r.filter.event.IDs, keys: &r.filter.event.Keys, filter: &r.filter.event, find: r.filter.findEvents,
 		noteSelection: func(args []string) { a.noteFailureTimes(&r.filter, "redrive", args) },
-		change:        r.sendLetters,
+		checkSelection: func(ctx context.Context, group *rheo.Group, events []rheo.Event) error {
+			return a.confirmStranding(ctx, &r, group, events)
+		},
+		change: r.sendLetters,
 		addFields: func(ctx context.Context, group *rheo.Group, result map[string]any) {
 			result["left"] = r.countLeft()
 			if r.outOfOrder {
 				a.noteDisorder(ctx, group)
 			}
 		},
-		explainRest: func(events []rheo.Event) error { return a.explainLeft(&r, events) },
+		explainRest: func(events []rheo.Event) error {
+			if r.pauseNote != "" {
+				a.printNote("%s", r.pauseNote)
+			}
+			return a.explainLeft(&r, events)
+		},
 	})
 	cmd.Long = redriveHelp
 	cmd.Example = `  rheo redrive orders billing --reason 'card service'
   rheo redrive orders billing --failed-since 1h`
 	r.filter.addFlags(cmd)
 	cmd.Flags().BoolVar(&r.outOfOrder, "out-of-order", false, "also redrive dead letters that were overtaken")
-	cmd.Flags().Bool("confirm", false, "has no effect, and does not imply --out-of-order")
+	cmd.Flags().BoolVar(&r.confirmed, "confirm", false, "do not ask; this does not imply --out-of-order")
 	return cmd
+}
+
+// confirmStranding warns if the redrive will overtake dead letters that aren't selected. A script goes on after the warning.
+func (a *app) confirmStranding(ctx context.Context, r *redrive, group *rheo.Group, events []rheo.Event) error {
+	if len(events) == 0 {
+		return nil
+	}
+	warning, err := redriveplan.DescribeStranded(ctx, group, lettersOf(events))
+	if err != nil || warning == "" {
+		return err
+	}
+	if r.confirmed || !a.canAsk {
+		a.printNote("%s", warning)
+		return nil
+	}
+	return a.confirm(ctx, strings.TrimSuffix(warning, "."))
 }
 
 func (r *redrive) sendLetters(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
@@ -58,10 +89,21 @@ func (r *redrive) sendLetters(ctx context.Context, _ *connection, group *rheo.Gr
 	}
 	n, err := group.Redrive(ctx, lettersOf(events)...)
 	r.plan = redriveplan.New(ctx, group, err)
+	if n > 0 {
+		r.pauseNote = describeWaiting(ctx, group, r.plan.DropLeft(lettersOf(events)))
+	}
 	if r.plan != nil { // the command first prints its result, and then fails in explainLeft
 		return int64(n), nil
 	}
 	return int64(n), err
+}
+
+func describeWaiting(ctx context.Context, group *rheo.Group, letters []rheo.DeadLetter) string {
+	info, err := group.Info(ctx)
+	if err == nil && info.Paused != "" {
+		return "The group is paused, so it gets nothing until the pause ends."
+	}
+	return redriveplan.DescribePausedKeys(ctx, group, letters)
 }
 
 func (r *redrive) countLeft() int {
@@ -84,12 +126,9 @@ func (a *app) explainLeft(r *redrive, selected []rheo.Event) error {
 	if r.plan == nil {
 		return nil
 	}
-	inOrder := []string{r.plan.Command}
-	for _, argument := range r.plan.Arguments {
-		inOrder = append(inOrder, quoteWord(argument))
-	}
-	for i := 0; i < len(r.plan.Flags); i += 2 {
-		inOrder = append(inOrder, r.plan.Flags[i], quoteWord(r.plan.Flags[i+1]))
+	var inOrder []string
+	for _, step := range r.plan.Steps {
+		inOrder = append(inOrder, step.Purpose+":\n  "+a.formatStep(&step))
 	}
 	rest := r.filter
 	if len(rest.event.IDs) > 0 { // an ID that is no longer a dead letter would fail the command
@@ -97,8 +136,22 @@ func (a *app) explainLeft(r *redrive, selected []rheo.Event) error {
 	}
 	outOfOrder := append([]string{"redrive", quoteWord(a.args[0]), quoteWord(a.args[1])}, rest.formatFlags()...)
 	outOfOrder = append(outOfOrder, "--out-of-order")
-	return withAdvice(errors.New(r.plan.Problem), "%s:\n  %s\nIf an old event cannot overwrite newer data:\n  %s",
-		r.plan.Purpose, a.formatCommand(inOrder...), a.formatCommand(outOfOrder...))
+	return withAdvice(errors.New(r.plan.Problem), "%s\nIf an old event cannot overwrite newer data:\n  %s",
+		strings.Join(inOrder, "\n"), a.formatCommand(outOfOrder...))
+}
+
+func (a *app) formatStep(step *redriveplan.Step) string {
+	if step.SQL != "" {
+		return step.SQL
+	}
+	words := []string{step.Command}
+	for _, argument := range step.Arguments {
+		words = append(words, quoteWord(argument))
+	}
+	for flag := range slices.Chunk(step.Flags, 2) {
+		words = append(words, flag[0], quoteWord(flag[1]))
+	}
+	return a.formatCommand(words...)
 }
 
 // listLeftIDs relies on both lists being in log order.

@@ -221,3 +221,27 @@ func TestStrictOrderFlag(t *testing.T) {
 
 	contains(t, s.run("group", "set", "prices", "g", "--max-attempts", "25").stderr, "later events can overtake a failed one")
 }
+
+func TestRedriveWarnsOfStrandedLettersAndPauses(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.appendPrices(2)
+	s.ok("group", "create", "prices", "g")
+	s.ok("consume", "prices", "g", "--drain", "--exec", "exit 65")
+	s.ok("group", "pause", "prices", "g", "--key", "k0")
+	contains(t, s.run("redrive", "prices", "g", "--id", "k0-3").stderr, "This will overtake 2 earlier dead letters", `The key "k0" is paused`)
+
+	s.ok("group", "pause", "prices", "g")
+	notes := s.run("redrive", "prices", "g", "--key", "k1").stderr
+	contains(t, notes, "The group is paused")
+	if strings.Contains(notes, "overtake") {
+		t.Errorf("a redrive of a whole key has a warning: %s", notes)
+	}
+}
+
+func TestSuggestedSeekHasACount(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.overtakePrices("key", 5)
+	contains(t, strings.Join(strings.Fields(s.run("redrive", "prices", "g").stderr), " "), "(up to 10 events in all)")
+}

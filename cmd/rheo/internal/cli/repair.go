@@ -34,6 +34,8 @@ type repair struct {
 	find      func(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error]
 	// noteSelection prints notes about what find has selected, before anything changes. Optional.
 	noteSelection func(args []string)
+	// checkSelection can stop the command before anything changes. Optional.
+	checkSelection func(ctx context.Context, group *rheo.Group, events []rheo.Event) error
 	// change returns how many events it changed.
 	change func(ctx context.Context, c *connection, group *rheo.Group, events []rheo.Event) (int64, error)
 	// addFields runs after the change, and adds to the JSON result. It may be nil.
@@ -66,6 +68,11 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 					return err
 				}
 				if err := a.confirm(ctx, fmt.Sprintf(r.warning, countOf(len(events), r.thing), args[1])); err != nil {
+					return err
+				}
+			}
+			if r.checkSelection != nil {
+				if err := r.checkSelection(ctx, group, events); err != nil {
 					return err
 				}
 			}
