@@ -24,11 +24,12 @@ type consumedGroup struct {
 	*Group
 	partitions []int // from ConsumerOptions; empty means all partitions
 	settings   *runSettings
+	inboxNote  *sync.Once
 }
 
 func (g *Group) newRunConfig(h *consumer.Health, partitions []int) *consumer.Config {
 	c := g.stream.client
-	group := consumedGroup{Group: g, partitions: partitions, settings: new(runSettings)}
+	group := consumedGroup{Group: g, partitions: partitions, settings: new(runSettings), inboxNote: new(sync.Once)}
 	config := &consumer.Config{Client: c.consumers, Group: group, Name: g.storeName(), Health: h, Records: g.newLimitRecords(anyGroupID)}
 	config.IsPolled = c.store.canFindDue()
 	if c.store.canFinishTx() {
@@ -191,6 +192,7 @@ func (g consumedGroup) ReadPage(ctx context.Context, partition int, after int64,
 }
 
 func (g consumedGroup) NoteSettled(leases []*lease.Lease) {
+	g.noteInbox(leases)
 	g.stream.client.watches.noteSettled(g.Group, leases...)
 }
 

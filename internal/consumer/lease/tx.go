@@ -76,6 +76,9 @@ func (l *Lease) NoteInbox(wasInInbox bool) (ok bool) {
 	return true
 }
 
+// UsesInbox reports whether the handler has passed the event to an inbox.
+func (l *Lease) UsesInbox() bool { return l.inbox.load() != inboxNone }
+
 // IsRepeated reports whether an earlier delivery added the event to the inbox.
 func (l *Lease) IsRepeated() bool { return l.inbox.load() == inboxRepeated }
 
