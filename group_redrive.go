@@ -41,22 +41,18 @@ import (
 //	}
 //	n, err := billing.Redrive(ctx, declined...)
 func (g *Group) Redrive(ctx context.Context, letters ...DeadLetter) (int, error) {
-	n, err := g.redriveLetters(ctx, letters)
-	return int(n), g.wrapError("redrive dead letters of", err)
-}
-
-func (g *Group) redriveLetters(ctx context.Context, letters []DeadLetter) (int64, error) {
 	if err := g.checkCall(ctx); err != nil {
-		return 0, err
+		return 0, g.wrapError("redrive dead letters of", err)
 	}
 	r := redrive{group: g}
-	return r.sendAll(ctx, func(yield func(offset, error) bool) {
+	n, err := r.sendAll(ctx, func(yield func(offset, error) bool) {
 		for _, at := range sortOffsets(offsetsOfLetters(letters)) {
 			if !yield(at, nil) {
 				return
 			}
 		}
 	})
+	return int(n), g.wrapError("redrive dead letters of", err)
 }
 
 // RedriveAll is like [Group.Redrive], but redrives every dead letter that matches the filter; see

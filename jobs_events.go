@@ -3,11 +3,9 @@ package rheo
 import (
 	"cmp"
 	"context"
-	"errors"
 	"iter"
 	"slices"
 
-	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/store"
 )
@@ -240,29 +238,22 @@ func (g *Group) dropDeliverable(ctx context.Context, rows []*jobtable.Row) (spen
 	return spent, nil
 }
 
-// reopenJobEvents redelivers the events of jobs that are to run again. Dead letters follow the rules of [Group.Redrive],
-// and the result has those that later events have overtaken.
-func (g *Group) reopenJobEvents(ctx context.Context, fates []jobtable.Fate) (left []store.Place, err error) {
-	var letters []DeadLetter
-	var finished []offset
+// reopenJobEvents redelivers the events of jobs that are to run again, whatever the group's order.
+func (g *Group) reopenJobEvents(ctx context.Context, fates []jobtable.Fate) error {
+	offsets := make(map[store.RepairAction][]offset)
 	for _, f := range fates {
+		action := store.Replay
 		if f.Kind == jobtable.Dead {
-			letters = append(letters, DeadLetter{Event: Event{Partition: f.Partition, Sequence: f.Sequence}})
-		} else {
-			finished = append(finished, offset{f.Partition, f.Sequence})
+			action = store.Redrive
+		}
+		offsets[action] = append(offsets[action], offset{f.Partition, f.Sequence})
+	}
+	for action, list := range offsets {
+		if _, err := g.repairEvents(ctx, action, list); err != nil {
+			return err
 		}
 	}
-	_, err = g.redriveLetters(ctx, letters)
-	var overtaken *errkind.OvertakenError
-	if errors.As(err, &overtaken) {
-		for _, letter := range overtaken.Letters {
-			left = append(left, store.Place{Partition: letter.Partition, Sequence: letter.Sequence})
-		}
-	} else if err != nil {
-		return nil, err
-	}
-	_, err = g.repairEvents(ctx, store.Replay, finished)
-	return left, err
+	return nil
 }
 
 // holdsLease asks the store whether this process has the event in flight.

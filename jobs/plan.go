@@ -62,9 +62,6 @@ func (a *Admin) PlanCancel(ctx context.Context, filter Filter) (plan *Plan, err 
 // A job keeps its ID, its RunAt and its attempts, and loses its result. One whose RunAt is still ahead waits for it. If
 // retention has removed a job's event, the event is appended again, so the stream's other groups get it again too. The last job
 // of a batch that was cancelled while it was [Waiting] waits again.
-//
-// If you have given a queue an ordering, a failed job follows the rules of [rheo.Group.Redrive], and is skipped if later
-// jobs have overtaken it. To run it anyway, carry out the plan with [rheo.AllowOutOfOrder].
 func (a *Admin) PlanRetry(ctx context.Context, filter Filter) (plan *Plan, err error) {
 	s, err := a.selectForChange(ctx, &filter)
 	if err == nil {

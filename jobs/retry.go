@@ -9,7 +9,6 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
-	"github.com/rheo-go/rheo/store"
 )
 
 // To run a finished job again, we first make its row queued and then have its event redelivered. If we crash in between,
@@ -18,7 +17,6 @@ import (
 const (
 	changedMeanwhile = "they had changed in the meantime"
 	twinIsUnfinished = "an unfinished unique job has their key"
-	isOvertaken      = "later jobs of their ordered queue may have overtaken them; rheo redrive --out-of-order runs them anyway"
 )
 
 func (p *Plan) retryRows(ctx context.Context, planned []*jobtable.Row, outcome *Outcome) error {
@@ -80,20 +78,10 @@ func (p *Plan) retryInGroup(ctx context.Context, group *rheo.Group, rows []*jobt
 			toReopen = append(toReopen, fateOf[r.ID])
 		}
 	}
-	left, reopenErr := rheohook.Jobs.Reopen(group, ctx, toReopen)
-	if err := cmp.Or(reopenErr, err); err != nil {
+	if err := cmp.Or(rheohook.Jobs.Reopen(group, ctx, toReopen), err); err != nil {
 		return err
 	}
-	overtaken := slices.DeleteFunc(slices.Clone(edited), func(r *jobtable.Row) bool {
-		return !slices.Contains(left, store.Place{Partition: fateOf[r.ID].Partition, Sequence: fateOf[r.ID].Sequence})
-	})
-	if len(overtaken) > 0 {
-		if err := rheohook.Jobs.FailDead(group, ctx, overtaken); err != nil {
-			return err
-		}
-	}
-	outcome.Changed += len(edited) - len(overtaken)
-	outcome.skip(isOvertaken, len(overtaken))
+	outcome.Changed += len(edited)
 	outcome.skip(twinIsUnfinished, twins)
 	outcome.skip(changedMeanwhile, len(withEvents)-len(edited)-twins)
 	return nil

@@ -44,8 +44,8 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, Stre
 	SummarizeLetters func(g *Group, ctx context.Context) (count, lastFailedAt int64, err error)
 	// ListUnfinished yields the matching events that the group has yet to finish.
 	ListUnfinished func(g *Group, ctx context.Context, f Filter, withScheduled bool) iter.Seq2[Event, error]
-	// Reopen redelivers the events of jobs that are to run again, and returns the dead letters that a redrive has left.
-	Reopen func(g *Group, ctx context.Context, fates []jobtable.Fate) (left []store.Place, err error)
+	// Reopen redelivers the events of jobs that are to run again.
+	Reopen func(g *Group, ctx context.Context, fates []jobtable.Fate) error
 	// HoldsLease asks the store whether this process has the event in flight.
 	HoldsLease func(g *Group, ctx context.Context, e *Event) (bool, error)
 

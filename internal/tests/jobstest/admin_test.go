@@ -252,30 +252,3 @@ func TestCancelDoesNotBringErasedDataBack(t *testing.T) {
 		expect(b.t, b.countSecrets(), 0)
 	})
 }
-
-func TestRetryKeepsTheOrderOfAnOrderedQueue(t *testing.T) {
-	onAnyDatabase(t, func(b *testbed) {
-		t := b.t
-		q := b.newQueue("prices", "table", nil, &rheo.GroupConfig{Ordering: rheo.OrderingKey}, nil)
-		overtaken := q.insert(Export.New("tea", "args"), 0)
-		free := q.insert(Export.New("rice", "args"), 0)
-		later := q.insert(Export.New("tea", "args"), 0)
-		q.drain(func(_ context.Context, d *rheo.Delivery, _ string) error {
-			if d.Sequence < 3 {
-				return rheo.Reject(fmt.Errorf("cannot handle %s", d.Key))
-			}
-			return nil
-		})
-		expect(t, q.describe(later), "succeeded/1")
-		expectText(t, q.retry(withIDs(overtaken, free)), "1 of 2, map[later jobs of their ordered queue may have overtaken them")
-		expect(t, q.get(overtaken).Status, jobs.Failed)
-		expectText(t, q.get(overtaken).Error, "cannot handle tea")
-		expect(t, q.listRuns(), "rice")
-
-		plan, err := q.admin().PlanRetry(t.Context(), withIDs(overtaken))
-		must(t, err)
-		_, err = plan.Apply(rheo.AllowOutOfOrder(t.Context()))
-		must(t, err)
-		expect(t, q.listRuns(), "tea")
-	})
-}
