@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/changes"
@@ -45,8 +46,8 @@ type GroupConfig struct {
 	// a positive MaxAttempts.
 	StrictOrder bool `json:"strict_order,omitempty"`
 	// MaxPerKey limits how many events with the same key are handled at once across all processes, so that one
-	// customer cannot occupy every handler. It implies [OrderingNone]. Set it to -1 to remove the limit. Default:
-	// no limit.
+	// customer cannot occupy every handler. It implies [OrderingNone], which you must set yourself if the group has
+	// already delivered events in the default order. Set it to -1 to remove the limit. Default: no limit.
 	MaxPerKey int `json:"max_per_key,omitempty"`
 	// MaxConcurrent limits how many handlers run at once across all processes. Set it if your handler calls a service
 	// that accepts only so many concurrent requests. Even a limit of 1 does not guarantee order. The maximum is 10,000,
@@ -275,6 +276,9 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if err := cmp.Or(c.checkLimits(), g.checkRates(&c)); err != nil {
 		return err
 	}
+	if err := g.checkOrderIsKept(ctx, &c); err != nil {
+		return err
+	}
 	if c.StrictOrder {
 		c.Ordering = cmp.Or(c.Ordering, OrderingKey)
 		c.MaxAttempts = -1 // stores ignore StrictOrder, but obey MaxAttempts
@@ -338,6 +342,32 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	// Follow the changes even if err is set, because a retried call would no longer see them.
 	orderingErr := g.followOrderingChange(ctx, result)
 	return cmp.Or(g.followRateChange(ctx, result.Before.RatePerKey, result.After.RatePerKey), orderingErr, err)
+}
+
+// checkOrderIsKept refuses a MaxPerKey that would end the default order of a group that has delivered events. It looks
+// like a tighter limit, but the group's handlers may rely on that order.
+func (g *Group) checkOrderIsKept(ctx context.Context, c *GroupConfig) error {
+	if c.MaxPerKey <= 0 || c.Ordering != "" {
+		return nil
+	}
+	info, err := g.readInfo(store.AllowPending(ctx))
+	if errors.Is(err, ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	isApplied := c.Revision == 0 || c.Revision > info.Config.Revision
+	if !isApplied || !info.HasDefaultOrdering {
+		return nil
+	}
+	start := make([]int64, len(info.Partitions))
+	copy(start, info.History.Start)
+	if slices.Equal(listCursors(&info), start) {
+		return nil
+	}
+	return fmt.Errorf("%w: MaxPerKey would end the order per key in which the group has delivered its events; "+
+		"leave MaxPerKey out to keep handling one event per key at a time, or also set Ordering to OrderingNone", ErrConflict)
 }
 
 // followOrderingChange lets the store free the events that were waiting under the default ordering, once EnsureGroup has

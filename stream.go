@@ -218,7 +218,7 @@ func partitionOf(key string, n int) int { return phash2.Partition(key, n) }
 // process from reverting a change.
 //
 // EnsureGroup returns [ErrConflict] if config would change an Ordering that somebody has chosen. Use [Group.SetOrdering]
-// for that.
+// for that. It also returns ErrConflict if MaxPerKey alone would end the default order of a group that has delivered events.
 func (s *Stream) EnsureGroup(ctx context.Context, name string, config *GroupConfig) (*Group, error) {
 	g := s.Group(name)
 	if err := g.ensureExists(ctx, config); err != nil {

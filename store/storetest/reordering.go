@@ -131,7 +131,7 @@ func defaultOrderingYields(s *subject) {
 		want, other rheo.Ordering
 	}{
 		{rheo.GroupConfig{Ordering: rheo.OrderingNone}, rheo.OrderingNone, rheo.OrderingKey},
-		{rheo.GroupConfig{MaxPerKey: 200, Revision: 1}, rheo.OrderingNone, rheo.OrderingKey},
+		{rheo.GroupConfig{Ordering: rheo.OrderingNone, MaxPerKey: 200, Revision: 1}, rheo.OrderingNone, rheo.OrderingKey},
 		{rheo.GroupConfig{Ordering: rheo.OrderingPartition}, rheo.OrderingPartition, rheo.OrderingNone},
 		{rheo.GroupConfig{Ordering: rheo.OrderingKey}, rheo.OrderingKey, rheo.OrderingNone},
 		{rheo.GroupConfig{StrictOrder: true}, rheo.OrderingKey, rheo.OrderingNone},
@@ -146,6 +146,7 @@ func defaultOrderingYields(s *subject) {
 		first := s.fetchEvents(group, 1)
 		s.fetchAll(group)
 
+		s.checkError("MaxPerKey alone", ensure(group, rheo.GroupConfig{MaxPerKey: 1}), rheo.ErrConflict)
 		s.noError(ensure(group, c.choice))
 		s.noError(ensure(group, rheo.GroupConfig{})) // an old process restarts
 		equal(s, "the chosen ordering", s.groupInfo(group).Config.Ordering, c.want)
@@ -160,6 +161,17 @@ func defaultOrderingYields(s *subject) {
 
 	s.noError(ensure("limited", rheo.GroupConfig{MaxPerKey: 2}))
 	equal(s, "the ordering of a new group with MaxPerKey", s.groupInfo("limited").Config.Ordering, rheo.OrderingNone)
+	for i, start := range []rheo.Position{rheo.Beginning, rheo.End} {
+		group := fmt.Sprint("unused", i)
+		s.noError(ensure(group, rheo.GroupConfig{Start: start}))
+		s.noError(ensure(group, rheo.GroupConfig{MaxPerKey: 2}))
+		equal(s, "the ordering of a group that has delivered nothing", s.groupInfo(group).Config.Ordering, rheo.OrderingNone)
+	}
+	s.noError(ensure("revised", rheo.GroupConfig{Revision: 2}))
+	s.fetchEvents("revised", 1)
+	s.noError(ensure("revised", rheo.GroupConfig{MaxPerKey: 2, Revision: 1})) // an old process restarts
+	s.checkError("MaxPerKey with a higher Revision", ensure("revised", rheo.GroupConfig{MaxPerKey: 2, Revision: 3}), rheo.ErrConflict)
+	equal(s, "the ordering after a refusal", s.groupInfo("revised").Config.Ordering, rheo.OrderingKey)
 	s.noError(ensure("set", rheo.GroupConfig{}))
 	s.setOrdering("set", rheo.OrderingKey)
 	s.checkError("a choice after SetOrdering", ensure("set", rheo.GroupConfig{MaxPerKey: 2}), rheo.ErrConflict)
