@@ -127,12 +127,8 @@ func (g consumedGroup) Refuse(ctx context.Context, l *lease.Lease) error {
 }
 
 func (g consumedGroup) refuseDelivery(ctx context.Context, d *Delivery) error {
-	l := d.held
 	refusal := heartbeat.Refusal{Type: d.Type, IsTypeKnown: g.asksForType(&d.Event)}
-	if !refusal.IsTypeKnown && consumer.RunOf(l).BlocksUntilRejected(l) && !mayAwaitNextDrain(l) {
-		return rejectIfUnclaimed(ctx, l, refusal)
-	}
-	return leaveToPeers(ctx, l, refuse(d, refusal, errUnwanted))
+	return leaveToPeers(ctx, refuse(d, refusal, errUnwanted), d.held)
 }
 
 func (g consumedGroup) SaveHolds(ctx context.Context, named []circuits.Hold, more int, keepFor time.Duration) error {
@@ -198,12 +194,12 @@ func (g consumedGroup) HasWaiters() bool { return g.stream.client.watches.hasWai
 
 func (c *Consumer) adaptHandlers() consumer.Handlers {
 	if c.companion != nil {
-		next := func(ctx context.Context, d *Delivery) error { return leaveToPeers(ctx, d.held, c.handler(ctx, d)) }
+		next := func(ctx context.Context, d *Delivery) error { return leaveToPeers(ctx, c.handler(ctx, d), d.held) }
 		return consumer.Handlers{One: func(ctx context.Context, l *lease.Lease) error { return c.companion.Handle(ctx, deliveryOf(l), next) }}
 	}
 	if c.batchHandler == nil {
 		one := func(ctx context.Context, l *lease.Lease) error {
-			return leaveToPeers(ctx, l, c.handler(ctx, deliveryOf(l)))
+			return leaveToPeers(ctx, c.handler(ctx, deliveryOf(l)), l)
 		}
 		return consumer.Handlers{One: one}
 	}

@@ -20,7 +20,8 @@ type ownFilters struct {
 
 type ownFilter struct {
 	where   []store.Predicate
-	encoded string // the Filter as JSON, for the heartbeat
+	encoded string   // the Filter as JSON, for the heartbeat
+	leftOut []string // the types that the stored filter had in addition when the program started
 }
 
 // find returns the zero value if the program has not set a filter.
@@ -64,7 +65,9 @@ func (g *Group) noteLeftOutTypes(ctx context.Context, stored, wanted *Filter) {
 	if len(leftOut) == 0 || len(wanted.Types) == 0 {
 		return
 	}
-	g.stream.client.unclaimed.noteLeftOut(g.storeName(), leftOut)
+	own := g.stream.client.ownFilters.find(g.storeName())
+	own.leftOut = leftOut
+	g.stream.client.ownFilters.byGroup.Store(g.storeName(), own)
 	g.newLogger().InfoContext(ctx, "the group keeps types that this program lacks; if no process handles them any more, "+
 		"retire them with rheo.Ignore, or their events become dead letters", "types", leftOut)
 }

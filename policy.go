@@ -150,7 +150,7 @@ func (c *policyCall) giveUp(ctx context.Context, err error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastFailureTimeout)
 	defer cancel()
 	if l := c.delivery.held; l != nil {
-		err = leaveToPeers(ctx, l, err)
+		err = leaveToPeers(ctx, err, l)
 		if !IsFailure(err) || l.IsAckedTx() && c.hasCommitted(ctx) {
 			return err
 		}

@@ -269,8 +269,9 @@ func Ignore(types ...string) TypeHandler {
 //	handler := rheo.Route(Placed.Handle(bill), Refunded.Handle(refund))
 //
 // Without [OtherTypes], an event of an unknown type is left to the group's other processes without using an attempt, so
-// that a newer one can handle it during a deploy. If no running process understands the event, it is retried for about
-// 8 minutes and then becomes a dead letter, unless the group's MaxAttempts is -1.
+// that a newer one can handle it during a deploy. If no running process understands the event, it becomes a dead
+// letter after a few minutes, unless the group has StrictOrder or a MaxAttempts of -1. Where that wait blocks a key or a
+// partition, a process waits only once for each type, and then makes the type's events dead letters at once.
 //
 // If an old type has a handler of its own, its events go to that handler instead of through an [Upgrade]. If two
 // handlers match an event equally well, the event fails with [ErrInvalid].

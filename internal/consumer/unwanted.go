@@ -21,16 +21,21 @@ import (
 // A store applies a new filter only to events that the group has not reached. If the stored filter excludes an unwanted
 // event too, somebody has narrowed that filter, so once no process wants the event, the loop skips it to unblock its key.
 
-// BlocksUntilRejected reports whether later events wait for an unwanted one until it is a dead letter. Under StrictOrder
-// it never becomes one, and if the stored filter excludes it too, it is skipped instead.
+// BlocksUntilRejected reports whether later events wait for a refused one until it is a dead letter. It never becomes
+// one in a group that retries forever, as every group with StrictOrder does.
 func (r *Run) BlocksUntilRejected(l *lease.Lease) bool {
 	config := r.config.Load()
 	blocksLater := config.Ordering == byPartition || config.Ordering == byKey && l.Key != ""
-	return blocksLater && !config.StrictOrder && r.Group.Selects(config.Filter.Where, l)
+	return blocksLater && config.MaxAttempts > 0
 }
 
-// FilterChangedAt returns the latest time at which the group's filter may have changed.
-func (r *Run) FilterChangedAt() time.Time { return r.config.Load().Filter.ChangedAt }
+// IsSelected reports whether the stored filter selects the event.
+func (r *Run) IsSelected(l *lease.Lease) bool {
+	return r.Group.Selects(r.config.Load().Filter.Where, l)
+}
+
+// SettingsChangedAt returns when the group's settings last changed, or zero if they never have.
+func (r *Run) SettingsChangedAt() time.Time { return r.config.Load().Filter.ChangedAt }
 
 // refuseUnwanted removes unwanted events from the batches, along with the events ordered behind them.
 func (r *Run) refuseUnwanted(ctx context.Context, batches [][]*lease.Lease) (wanted [][]*lease.Lease) {
@@ -85,7 +90,7 @@ func (r *Run) settleUnwanted(ctx context.Context, l *lease.Lease) {
 	if makesDeadLetter(&decision, l.Event.Attempt, r.MaxAttempts()) {
 		_ = r.refreshFilter(ctx) // the type may just have been removed; if we can't tell, the refusal stands
 	}
-	if !decision.IsHandover && !r.Group.Selects(r.config.Load().Filter.Where, l) {
+	if !decision.IsHandover && !r.IsSelected(l) {
 		r.report.warnOfSkipped(ctx, l)
 		r.skipEvent(l)
 		return

@@ -68,7 +68,7 @@ func (w *Writer) readPeers(ctx context.Context, groups ...store.GroupName) (map[
 	}
 	peers := make(map[store.GroupName][]Process, len(groups))
 	for i, group := range Describe(groups, heartbeats, now) {
-		peers[groups[i]] = slices.DeleteFunc(group.Processes, func(p Process) bool { return p.id == w.id })
+		peers[groups[i]] = slices.DeleteFunc(group.Processes, func(p Process) bool { return p.ID == w.id })
 	}
 	return peers, nil
 }

@@ -14,13 +14,12 @@ import (
 
 // Process describes a process that runs a group.
 type Process struct {
+	ID                   int64
 	Name, Version, Build string
 	Work
 	StartedAt, SeenAt time.Time
 	Activity          *activity.Report // nil if unknown
 	Filter            string           // the program's filter as JSON; empty if it has none, or if that is unknown
-
-	id int64
 }
 
 // Group is what the records say about one group.
@@ -75,7 +74,7 @@ func (g *Group) add(r *record, digest string, u usage, savedAt, now time.Time) {
 
 func (r *record) describeProcess(digest string, work Work, savedAt time.Time) Process {
 	p := Process{Name: r.Name, Version: r.Version, Build: r.Build, Work: work, SeenAt: savedAt}
-	p.id = r.ID
+	p.ID = r.ID
 	p.Filter = r.filterByDigest[digest]
 	p.StartedAt = savedAt.Add(-time.Duration(r.Uptime) * time.Millisecond)
 	if stored, ok := r.Activity[digest]; ok || !r.IsPartial {
