@@ -120,6 +120,7 @@ func (c *Client) describeWork() map[store.GroupName]heartbeat.Work {
 			work.Partitions = ""
 		}
 		work.Refusals = c.refusals.find(r.Name)
+		work.HasFilter = len(c.ownFilters.find(r.Name).where) > 0
 		if r.IsBusy() {
 			work.BusyProgram = c.heartbeats.Program()
 		}

@@ -57,8 +57,10 @@ func (g consumedGroup) Describe(ctx context.Context) (consumer.GroupInfo, error)
 			MaxConcurrent: c.MaxConcurrent, StrictOrder: c.StrictOrder,
 		},
 	}
-	if info.LastChange != nil {
-		described.Config.Filter.ChangedAt = info.LastChange.Time
+	filters := changes.ListFilters(&info.History)
+	if len(filters) > 0 {
+		described.Config.Filter.ChangedAt = filters[len(filters)-1].Time
+		described.Config.Filter.Dispute = g.findDispute(&info, filters)
 	}
 	for i := range info.Partitions {
 		p := &info.Partitions[i]

@@ -87,7 +87,6 @@ func playDeploys(t *testing.T, random *rand.Rand, revisions string, retires bool
 		rheo.GroupConfig{Ordering: rheo.OrderingNone, MaxAttempts: 1},
 		rheo.GroupConfig{Ordering: rheo.OrderingKey},
 		rheo.GroupConfig{Ordering: rheo.OrderingKey, MaxAttempts: 1},
-		rheo.GroupConfig{Ordering: rheo.OrderingKey, MaxAttempts: -1},
 		rheo.GroupConfig{Ordering: rheo.OrderingPartition, MaxAttempts: 1})}
 	current.config.Filter.Types = allTypes[:2]
 	if revisions != "no" {
@@ -230,7 +229,12 @@ func TestTypeThatNobodyAsksFor(t *testing.T) {
 			unlimited := narrow
 			unlimited.MaxAttempts = -1
 			r.startVersion(unlimited)
-			expectUnblocked(r, 25*time.Second)
+			r.publish("ann", "b", "a")
+			time.Sleep(time.Hour)
+			r.expectCounts(r.group(), 0, 0)
+			r.startVersion(wide)
+			r.await(r.group(), time.Hour)
+			r.expectCounts(r.group(), 2, 0)
 		},
 		"a withdrawn canary": func(r *rollout) {
 			r.startVersion(narrow)
@@ -240,7 +244,7 @@ func TestTypeThatNobodyAsksFor(t *testing.T) {
 				time.Sleep(5 * time.Second)
 			}
 			stopCanary()
-			expectUnblocked(r, 25*time.Second)
+			expectUnblocked(r, 6*time.Minute)
 		},
 		"a version whose consumers never start": func(r *rollout) {
 			r.startVersion(narrow)

@@ -35,11 +35,16 @@ func rejectIfUnhandled(ctx context.Context, l *lease.Lease, reason error, mayHan
 			client.typeWaits.restart(key)
 			return false
 		}
+		isOver, hasBegun := client.typeWaits.check(key, chooseWait(client, key), peers, mayHandle)
+		if hasBegun {
+			groupOf(run).newLogger().WarnContext(ctx, "no running process handles this type, so its events will become dead letters; "+
+				"run a version that handles it, or retire it with rheo.Ignore", "type", key.name)
+		}
 		if run.IsDrain() { // a drain may end before any wait does, and a newer version's next run may take the event
-			age := min(time.Since(l.Event.Timestamp).Abs(), time.Since(run.SettingsChangedAt()).Abs())
+			age := min(time.Since(l.Event.Timestamp).Abs(), time.Since(run.FilterChangedAt()).Abs())
 			return age >= rolloutTime && !slices.ContainsFunc(peers, mayHandle)
 		}
-		return client.typeWaits.isOver(key, chooseWait(client, key), peers, mayHandle)
+		return isOver
 	}
 	// Check again with a read that began after the fetch, because the cached list may miss a newly started process.
 	if hasWaited(time.Second) && hasWaited(l.TimeSinceFetch()) {
@@ -77,8 +82,10 @@ func (w *typeWaits) restart(key groupType) {
 	delete(w.byType, key)
 }
 
-// isOver reports whether no peer may handle the type, and none has for the length of the wait.
-func (w *typeWaits) isOver(key groupType, length time.Duration, peers []heartbeat.Process, mayHandle func(heartbeat.Process) bool) bool {
+// check begins the wait if no peer may handle the type. The wait is over once that has lasted for its length.
+func (w *typeWaits) check(
+	key groupType, length time.Duration, peers []heartbeat.Process, mayHandle func(heartbeat.Process) bool,
+) (isOver, hasBegun bool) {
 	const (
 		maxTypes   = 10_000          // a stream can have countless types, so the others share one wait
 		longestGap = 2 * time.Minute // a waiting event returns within a minute, unless a peer has handled it
@@ -96,14 +103,15 @@ func (w *typeWaits) isOver(key groupType, length time.Duration, peers []heartbea
 	if candidate >= 0 {
 		wait.peer = peers[candidate].ID
 		w.byType[key] = wait
-		return false
+		return false, false
 	}
 	// Every new process may handle the type until it refuses it, so only one that has left without refusing counts.
 	hasLostPeer := wait.peer != 0 && !slices.ContainsFunc(peers, func(p heartbeat.Process) bool { return p.ID == wait.peer })
 	wasCutShort := wait.checkedAt.Sub(wait.since) < length && time.Since(wait.checkedAt) > longestGap
-	if hasLostPeer || wasCutShort {
+	hasBegun = hasLostPeer || wasCutShort
+	if hasBegun {
 		wait.since = time.Now()
 	}
 	w.byType[key] = typeWait{since: wait.since, checkedAt: time.Now()}
-	return time.Since(wait.since) >= length
+	return time.Since(wait.since) >= length, hasBegun
 }

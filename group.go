@@ -92,6 +92,10 @@ type GroupConfig struct {
 	// Handlers receive only the events that their own program asked for. If the stored filter is wider, the extra
 	// events are left to the group's other processes, like events of an unknown type in [Route]. However, a filter set
 	// by an operator (see [Options].IsOperator) applies to all programs.
+	//
+	// If a program without a Revision gives an existing group its first filter, a rollback undoes that: when a consumer
+	// whose EnsureGroup named no filter is running, and no process with a filter has run for a minute, the group gets
+	// all events again.
 	Filter Filter `json:"filter,omitzero"`
 	// Revision is a version number that makes [Stream.EnsureGroup] apply these settings only once. Start at 1, and
 	// increase it whenever you change a setting. A call whose revision is not higher than the stored one changes
@@ -321,6 +325,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	}
 	if result.IsNew && c.Filter.isEmpty() {
 		g.stream.client.ownFilters.forgetGroup(g.storeName()) // the filter belonged to a deleted group
+		g.rememberFilter(&c.Filter)
 	}
 	if result.IsNew {
 		g.logCreation(ctx, start, &stream, after)
@@ -391,7 +396,7 @@ func (g *Group) storeConfig(ctx context.Context, c *GroupConfig, after []int64, 
 		ctx = changes.WithProgress(ctx, g.readProgressBefore(ctx, before, c))
 	}
 	result, err := g.changeConfig(ctx, func(ctx context.Context) error {
-		ctx = changes.WithRole(ctx, g.stream.client.role)
+		ctx = changes.WithRole(ctx, cmp.Or(changes.FindRole(ctx), g.stream.client.role))
 		return g.stream.client.store.EnsureGroup(changes.WithStart(ctx, after), g.stream.name, g.name, *c, after)
 	})
 	if result == nil || result.IsNew {

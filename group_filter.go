@@ -19,12 +19,13 @@ type ownFilters struct {
 }
 
 type ownFilter struct {
-	where   []store.Predicate
-	encoded string   // the Filter as JSON, for the heartbeat
-	leftOut []string // the types that the stored filter had in addition when the program started
+	where    []store.Predicate
+	encoded  string   // the Filter as JSON, for the heartbeat
+	wantsAll bool     // the program has called EnsureGroup, but never with a filter
+	leftOut  []string // the types that the stored filter had in addition when the program started
 }
 
-// find returns the zero value if the program has not set a filter.
+// find returns the zero value if the program has not called EnsureGroup.
 func (f *ownFilters) find(name store.GroupName) ownFilter {
 	found, _ := f.byGroup.Load(name)
 	filter, _ := found.(ownFilter)
@@ -41,14 +42,17 @@ func (f *ownFilters) forgetStream(stream string) {
 	}
 }
 
-// rememberFilter records the validated filter from an EnsureGroup call. As in the store, an empty filter changes
-// nothing.
+// rememberFilter records the validated filter from an EnsureGroup call. As in the store, an empty filter doesn't
+// replace an earlier one.
 func (g *Group) rememberFilter(filter *Filter) {
+	c := g.stream.client
 	where, _ := filter.parse()
-	if len(where) > 0 {
-		g.ownFilter = &where
-		g.stream.client.ownFilters.byGroup.Store(g.storeName(), ownFilter{where: where, encoded: string(JSON(filter))})
+	if len(where) == 0 {
+		c.ownFilters.byGroup.LoadOrStore(g.storeName(), ownFilter{wantsAll: c.role == changes.Program})
+		return
 	}
+	g.ownFilter = &where
+	c.ownFilters.byGroup.Store(g.storeName(), ownFilter{where: where, encoded: string(JSON(filter))})
 }
 
 // keepTypes returns wanted with the types that the store keeps in spite of it, because only an operator removes one.

@@ -50,6 +50,7 @@ func init() {
 		ListUnfinished:   (*Group).listUnfinished,
 		Reopen:           (*Group).reopenJobEvents,
 		HoldsLease:       (*Group).holdsLease,
+		WantAll:          func(g *Group) { g.rememberFilter(&Filter{}) },
 		ApplyPolicy:      (*Policy).wrap,
 		IsStrict:         func(d *Delivery) bool { return settingsOf(d).isStrict.Load() },
 		IsAckedTx:        func(d *Delivery) bool { return d.held != nil && d.held.IsAckedTx() },

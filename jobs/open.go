@@ -113,6 +113,7 @@ func createGroup(ctx context.Context, group *rheo.Group, config *rheo.GroupConfi
 		_, err = group.Stream().EnsureGroup(ctx, group.Name(), config)
 		return *config, err
 	}
+	rheohook.Jobs.WantAll(group)
 	if info.HasDefaultOrdering {
 		info.Config.Ordering = rheo.OrderingNone // as openQueue will make it
 	}

@@ -16,6 +16,9 @@ type FilterChange struct {
 	Time   time.Time `json:"time,omitzero"`
 	// Filter is the new filter as JSON.
 	Filter string `json:"filter"`
+	// Role and Revision are those of the call that set the filter. Role is empty if an earlier release made the change.
+	Role     string `json:"role,omitempty"`
+	Revision int    `json:"revision,omitempty"`
 	// Frontier is a position up to which the group had finished all events that it lost with this change.
 	Frontier []int64 `json:"frontier,omitempty"`
 	// Cursor is how far the group had read just before the change, and Reached is how far it had read afterwards.
@@ -47,6 +50,34 @@ func ListFilters(h *store.History) []FilterChange {
 // HasGaps reports whether the list has a change without positions.
 func HasGaps(filters []FilterChange) bool {
 	return slices.ContainsFunc(filters, func(c FilterChange) bool { return c.Number > 0 && !c.IsRecorded() })
+}
+
+// noFilter is the JSON of an empty rheo.Filter.
+const noFilter = "{}"
+
+// IsProvisional reports whether a group delivered all events until a program without a Revision gave it a filter, and
+// no operator has set one since. setBy and revision are the group's FilterSetBy and its stored Revision.
+func IsProvisional(filters []FilterChange, setBy string, revision int) bool {
+	if setBy != Program {
+		return false
+	}
+	for i := len(filters) - 1; i > 0 && filters[i].Filter != noFilter && filters[i].Role != Operator; i-- {
+		if filters[i-1].Filter != noFilter {
+			continue
+		}
+		first := &filters[i]
+		if first.Role != "" {
+			revision = first.Revision
+		}
+		// A change without positions comes from a copy of the group, or stands for several that were merged.
+		return first.IsRecorded() && revision == 0
+	}
+	return false
+}
+
+// IsLifted reports whether a group had a provisional filter, and delivers all events again.
+func IsLifted(filters []FilterChange) bool {
+	return len(filters) > 1 && filters[len(filters)-1].Filter == noFilter
 }
 
 // DecodeFilter parses a filter that is stored as JSON. F is rheo.Filter, which this package can't import. The result is

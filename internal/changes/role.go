@@ -8,6 +8,10 @@ const (
 	Operator = "operator"
 )
 
+// Lifter is the role of a call that asks for all events on behalf of a consumer without a filter. It changes only a
+// filter that [IsProvisional], and is stored as Program.
+const Lifter = "lifter"
+
 type roleKey struct{}
 
 // WithRole returns a context to pass to a store's EnsureStream or EnsureGroup. Only an operator may remove a type, or

@@ -19,7 +19,7 @@ import (
 //
 //	awaitConfig     before the first fetch
 //	refreshGroup    once a minute
-//	refreshFilter   if the program's filter excludes a fetched event (unwanted.go)
+//	refreshFilter   if the program's filter excludes a fetched event (unwanted.go), or the filter is provisional
 //	followOrdering  after each nonempty fetch, to preserve the order (TestConsumersFollowSetOrdering)
 //
 // Other goroutines read the copy without a lock, so always replace it instead of modifying it.
@@ -40,6 +40,7 @@ type groupState struct {
 	blocked    map[int]bool // partitions that were blocked when the group was last read
 
 	filterReadAt time.Time // of the last successful refreshFilter
+	filterCheck  filterCheck
 }
 
 // awaitConfig reads the group's configuration, retrying while the store is unreachable. It also returns nil if the run

@@ -34,8 +34,8 @@ func (r *Run) IsSelected(l *lease.Lease) bool {
 	return r.Group.Selects(r.config.Load().Filter.Where, l)
 }
 
-// SettingsChangedAt returns when the group's settings last changed, or zero if they never have.
-func (r *Run) SettingsChangedAt() time.Time { return r.config.Load().Filter.ChangedAt }
+// FilterChangedAt returns when the group's filter last changed, or zero if that is unknown.
+func (r *Run) FilterChangedAt() time.Time { return r.config.Load().Filter.ChangedAt }
 
 // refuseUnwanted removes unwanted events from the batches, along with the events ordered behind them.
 func (r *Run) refuseUnwanted(ctx context.Context, batches [][]*lease.Lease) (wanted [][]*lease.Lease) {

@@ -28,6 +28,8 @@ type Group struct {
 	Processes []Process
 	// SeenAt is the last time that any process is known to have run the group, or zero if no record mentions the group.
 	SeenAt time.Time
+	// FilterSeenAt is like SeenAt, but only for processes whose program has a filter.
+	FilterSeenAt time.Time
 }
 
 // Describe returns what the records say about each of the groups. It ignores records that it cannot decode.
@@ -66,6 +68,9 @@ func (g *Group) add(r *record, digest string, u usage, savedAt, now time.Time) {
 	seenAt := savedAt.Add(-time.Duration(u.StoppedAgo) * time.Second)
 	if seenAt.After(g.SeenAt) {
 		g.SeenAt = seenAt
+	}
+	if u.HasFilter && seenAt.After(g.FilterSeenAt) {
+		g.FilterSeenAt = seenAt
 	}
 	if !u.IsStopped && now.Sub(savedAt) < longestSilence {
 		g.Processes = append(g.Processes, r.describeProcess(digest, u.Work, savedAt))

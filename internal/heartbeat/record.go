@@ -67,6 +67,8 @@ type Work struct {
 	// Partitions lists the partitions that the process fetches from, separated by spaces, or is empty for all of them.
 	Partitions string   `json:"partitions,omitempty"`
 	Refusals   Refusals `json:"refusals,omitzero"`
+	// HasFilter is true if the program has a filter, even if the record has no room for it. It outlasts a stop.
+	HasFilter bool `json:"has_filter,omitempty"`
 	// BusyProgram is the process's [Writer.Program] while long calls occupy all its handlers, and is empty otherwise.
 	BusyProgram string `json:"busy_program,omitempty"`
 }

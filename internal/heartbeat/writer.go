@@ -29,17 +29,22 @@ type Writer struct {
 	listRunning func() map[store.GroupName]Work
 	peers       peerCache
 
-	lock      chan struct{} // a cancellable mutex that guards the fields below
-	running   map[store.GroupName]Work
-	isSaved   bool // whether the stored record reflects running
-	stoppedAt map[store.GroupName]time.Time
+	lock    chan struct{} // a cancellable mutex that guards the fields below
+	running map[store.GroupName]Work
+	isSaved bool // whether the stored record reflects running
+	stopped map[store.GroupName]stoppedWork
+}
+
+type stoppedWork struct {
+	at        time.Time
+	hadFilter bool
 }
 
 // NewWriter returns a writer for the process with this name.
 func NewWriter(keeper store.HeartbeatKeeper, name string, listRunning func() map[store.GroupName]Work) *Writer {
 	return &Writer{
 		keeper: keeper, id: 1 + rand.Int64N(math.MaxInt64), name: name, listRunning: listRunning, startedAt: time.Now(),
-		lock: make(chan struct{}, 1), isSaved: true, stoppedAt: make(map[store.GroupName]time.Time),
+		lock: make(chan struct{}, 1), isSaved: true, stopped: make(map[store.GroupName]stoppedWork),
 	}
 }
 
@@ -72,12 +77,12 @@ func (w *Writer) withLock(ctx context.Context, call func() error) error {
 
 func (w *Writer) save(ctx context.Context, running map[store.GroupName]Work) error {
 	now := time.Now()
-	for g := range w.running {
-		w.stoppedAt[g] = now
+	for g, work := range w.running {
+		w.stopped[g] = stoppedWork{at: now, hadFilter: work.HasFilter}
 	}
-	maps.DeleteFunc(w.stoppedAt, func(g store.GroupName, at time.Time) bool {
+	maps.DeleteFunc(w.stopped, func(g store.GroupName, stopped stoppedWork) bool {
 		_, isRunning := running[g]
-		return isRunning || now.Sub(at) >= store.HeartbeatRetention
+		return isRunning || now.Sub(stopped.at) >= store.HeartbeatRetention
 	})
 	w.running = running
 	err := w.keeper.SaveHeartbeat(ctx, w.id, w.newRecord(now).encode())
@@ -93,8 +98,8 @@ func (w *Writer) newRecord(now time.Time) *record {
 		u := usage{Work: work}
 		digests[u] = append(digests[u], digestOf(g))
 	}
-	for g, at := range w.stoppedAt {
-		u := usage{IsStopped: true, StoppedAgo: int64(now.Sub(at) / time.Second)}
+	for g, stopped := range w.stopped {
+		u := usage{Work: Work{HasFilter: stopped.hadFilter}, IsStopped: true, StoppedAgo: int64(now.Sub(stopped.at) / time.Second)}
 		digests[u] = append(digests[u], digestOf(g))
 	}
 	r := &record{ID: w.id, Name: w.name, Version: readVersion(), Build: w.Build, Uptime: now.Sub(w.startedAt).Milliseconds()}

@@ -48,6 +48,8 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, Stre
 	Reopen func(g *Group, ctx context.Context, fates []jobtable.Fate) error
 	// HoldsLease asks the store whether this process has the event in flight.
 	HoldsLease func(g *Group, ctx context.Context, e *Event) (bool, error)
+	// WantAll counts as a call of EnsureGroup without a filter, but doesn't contact the store.
+	WantAll func(g *Group)
 
 	// ApplyPolicy is rheo.TypeHandler.With for a payload that has been decoded.
 	ApplyPolicy func(p *Policy, handler Handler) Handler

@@ -111,6 +111,17 @@ func (g Group) filterAfter(wanted *rheo.GroupConfig, caller string) (rheo.Filter
 	return next, record
 }
 
+// withoutProvisionalFilter returns the group without its filter, unless that filter has to stay.
+func (g Group) withoutProvisionalFilter() Group {
+	if !changes.IsProvisional(g.listFilters(), g.filterRole(), g.Revision) {
+		return g
+	}
+	g.filterRecord.Types = changes.UniteTypes(g.Filter.Types, g.filterRecord.Types)
+	g.Filter = rheo.Filter{}
+	g.filterAuthor = newFilterAuthor(changes.Program, &g.Filter)
+	return g
+}
+
 // withTypes replaces the types that a filter lists. A filter that selects all types stays as it is.
 func withTypes(f rheo.Filter, types []string) rheo.Filter {
 	if len(f.Types) > 0 {

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"context"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -38,8 +39,14 @@ func (g Group) describeUnrecordedFilter(number int) changes.FilterChange {
 	return entry
 }
 
+// newFilterChange returns what a call contributes to the entry for its change of the filter.
+func newFilterChange(ctx context.Context, role string, revision int) changes.FilterChange {
+	progress := changes.FindProgress(ctx)
+	return changes.FilterChange{Role: role, Revision: revision, Frontier: slices.Clone(progress.Frontier), Cursor: slices.Clone(progress.Cursor)}
+}
+
 // filtersAfter returns the group's filters once it has the filter next. change may be nil.
-func (g Group) filtersAfter(next *rheo.Filter, change *rheo.ConfigChange, progress changes.Progress) []changes.FilterChange {
+func (g Group) filtersAfter(next *rheo.Filter, change *rheo.ConfigChange, entry changes.FilterChange) []changes.FilterChange {
 	filters := g.listFilters()
 	if reflect.DeepEqual(*next, g.Filter) {
 		return fitFilters(filters)
@@ -47,10 +54,8 @@ func (g Group) filtersAfter(next *rheo.Filter, change *rheo.ConfigChange, progre
 	if len(filters) == 0 {
 		filters = append(filters, g.describeUnrecordedFilter(1))
 	}
-	entry := changes.FilterChange{
-		Number: filters[len(filters)-1].Number + 1, Filter: encodeFilter(next),
-		Frontier: slices.Clone(progress.Frontier), Cursor: slices.Clone(progress.Cursor),
-	}
+	entry.Number = filters[len(filters)-1].Number + 1
+	entry.Filter = encodeFilter(next)
 	if change != nil {
 		entry.Time = change.Time
 	}

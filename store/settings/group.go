@@ -90,6 +90,10 @@ func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 			return DecodeGroup(rewrite(g.document))
 		}
 		g.filterRecord = g.readFilterRecord()
+		caller := changes.FindRole(ctx)
+		if caller == changes.Lifter {
+			return g.changeTo(ctx, g.withoutProvisionalFilter(), newFilterChange(ctx, changes.Program, 0))
+		}
 		next := g
 		choosesOrdering := wanted.Ordering != "" || wanted.MaxPerKey > 0 // removing a limit must not end the order
 		if g.hasDefaultOrdering && choosesOrdering && isApplicable(wanted.Revision, g.Revision) {
@@ -101,18 +105,17 @@ func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 		}
 		next.GroupConfig = config
 		if hasFilter(&wanted) {
-			caller := changes.FindRole(ctx)
 			next.Filter, next.filterRecord = g.filterAfter(&wanted, caller)
 			next.filterAuthor = g.authorAfter(&next.Filter, &wanted, caller)
 		}
-		return g.changeTo(ctx, next)
+		return g.changeTo(ctx, next, newFilterChange(ctx, caller, wanted.Revision))
 	}
 }
 
 // SetOrdering returns the edit for [rheo.Reorderer.SetOrdering].
 func SetOrdering(ctx context.Context, ordering rheo.Ordering) GroupEdit {
 	return func(g Group) (Group, error) {
-		return g.changeTo(ctx, g.withOrdering(ordering))
+		return g.changeTo(ctx, g.withOrdering(ordering), changes.FilterChange{})
 	}
 }
 
@@ -134,8 +137,9 @@ func PauseGroup(reason string, until time.Time) GroupEdit {
 	}
 }
 
-// changeTo reports and records how next differs from g, and encodes it.
-func (g Group) changeTo(ctx context.Context, next Group) (Group, error) {
+// changeTo reports and records how next differs from g, and encodes it. If the filter differs, entry describes that
+// change for the history.
+func (g Group) changeTo(ctx context.Context, next Group, entry changes.FilterChange) (Group, error) {
 	trace := changes.FindTrace[rheo.GroupConfig](ctx)
 	trace.Report(changes.Result[rheo.GroupConfig]{Before: g.GroupConfig, After: next.GroupConfig})
 	if reflect.DeepEqual(next, g) {
@@ -143,7 +147,7 @@ func (g Group) changeTo(ctx context.Context, next Group) (Group, error) {
 	}
 	if !reflect.DeepEqual(next.GroupConfig, g.GroupConfig) {
 		next.LastChange = describeChange(trace, g.GroupConfig, next.GroupConfig)
-		next.History.Filters = encodeFilters(g.filtersAfter(&next.Filter, next.LastChange, changes.FindProgress(ctx)))
+		next.History.Filters = encodeFilters(g.filtersAfter(&next.Filter, next.LastChange, entry))
 	}
 	return next.encode()
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/changes"
 )
 
 // Two versions of a program and an operator set the filter of one group.
@@ -139,6 +140,29 @@ func removedTypeIsSkipped(s *subject) {
 	s.appendEvents(rheo.Event{Type: "viewed", Key: "ann"}, rheo.Event{Type: "placed", Key: "ann"})
 	s.expectReceived(current, "placed", nil)
 	equal(s, "dead letters", len(s.deadLetters("g")), 0)
+}
+
+func firstFilterIsLifted(s *subject) {
+	s.createStream(1, "g")
+	liftAndExpect := func(want ...string) {
+		s.Helper()
+		all := rheo.GroupConfig{Filter: rheo.FilterFor()}
+		s.noError(s.store.EnsureGroup(changes.WithRole(s.Context(), changes.Lifter), s.stream.Name(), "g", all, []int64{0}))
+		s.appendEvents(rheo.Event{Type: "refunded"}, rheo.Event{Type: "placed"})
+		deliveries := s.fetchEvents("g", len(want))
+		s.ack(deliveries...)
+		for i, d := range deliveries {
+			equal(s, "type", d.Type, want[i])
+		}
+	}
+	for range 2 { // the deploy is tried again
+		s.ensureTypes(rheo.GroupConfig{}, "placed")
+		s.appendEvents(rheo.Event{Type: "refunded"})
+		s.fetchAll("g")
+		liftAndExpect("refunded", "placed")
+	}
+	s.setTypes("placed")
+	liftAndExpect("placed")
 }
 
 // awaitProcesses polls until the group lists the expected processes, which save their first heartbeat in the

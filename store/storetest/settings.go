@@ -27,6 +27,7 @@ func settingsCases() []testCase {
 		{name: "the store brings back a type that an operator has removed only for a higher revision, or none", needs: []ability{recordsChanges}, run: removedTypeStaysOut},
 		{name: "the store keeps every type if programs with different handlers start together", needs: []ability{recordsChanges}, run: typesAreUnited},
 		{name: "the store records a removed type, which then does not block its key", needs: []ability{recordsChanges}, run: removedTypeIsSkipped},
+		{name: "the store lets a consumer remove a first filter, but not an operator's", needs: []ability{recordsChanges}, run: firstFilterIsLifted},
 		{name: "an old process leaves a new type to a running process that asks for it", needs: []ability{recordsChanges, heartbeatKeeper}, run: afterOldHeartbeats(newTypeIsLeftToCanary)},
 		{name: "the highest revision wins if processes start together", run: highestRevisionWins},
 		{name: "the store keeps the settings of a later release", needs: []ability{recordsChanges}, run: unknownSettingsStay},

@@ -22,6 +22,7 @@ const (
 	RenewalsFail Reason = "leases cannot be renewed in any partition"
 	Contention   Reason = "other processes are fetching from the same partitions"
 	ClientBusy   Reason = "many idle consumers of this client are calling the store"
+	FilterUnused Reason = "the group's first filter may have been rolled back"
 )
 
 // The consumer cannot take more events.

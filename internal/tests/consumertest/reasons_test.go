@@ -105,6 +105,13 @@ var reasonCases = []reasonCase{
 		b.append("e")
 		b.pass(time.Second)
 	}},
+	{message: waitMessage, reason: reasons.FilterUnused, play: func(b *testbed) {
+		_, err := b.direct.Stream().EnsureGroup(b.t.Context(), b.group.Name(), &rheo.GroupConfig{Filter: rheo.Filter{Types: []string{"a"}}})
+		b.must(err)
+		_, err = b.group.Stream().EnsureGroup(b.t.Context(), b.group.Name(), nil)
+		b.must(err)
+		consumeFor(time.Second, 0, succeed, nil)(b)
+	}},
 	{message: waitMessage, reason: reasons.PartitionsBlocked, play: func(b *testbed) {
 		tier.Ordinary(b.t)
 		b.fillLedger()
