@@ -86,7 +86,7 @@ type GroupConfig struct {
 	MaxRetryDelay time.Duration `json:"max_retry_delay"`
 	// Filter selects the events that the group receives; the rest are skipped at almost no cost. [FilterFor]
 	// derives a filter from your handlers. A new filter applies only to events that the group has not yet finished
-	// or skipped. You can replace a filter but not remove it, so use the condition sequence > 0 to receive
+	// or skipped. Leaving the filter out doesn't remove it, so use the condition sequence > 0 to receive
 	// everything again. Default: all events.
 	//
 	// Handlers receive only the events that their own program asked for. If the stored filter is wider, the extra

@@ -39,6 +39,7 @@ that every event meets: ` + noFilter + `.
 A new --ordering applies to the events that consumers fetch from now on.
 Switching to --ordering key or --ordering partition also removes any
 --max-per-key limit, because the group then handles one event per key at a time.
+To add that limit to a group that has delivered in order, pass --ordering none.
 
 ` + groupSettingsHelp + "\n\n" + revisionHelp
 
