@@ -16,7 +16,7 @@ import (
 // This file has the code of the section "Overlapping runs" in recurring.md.
 
 func ensureWorkers(ctx context.Context, jobs *rheo.Stream) (*rheo.Group, error) {
-	workers, err := jobs.EnsureGroup(ctx, "workers", &rheo.GroupConfig{MaxPerKey: 1})
+	workers, err := jobs.EnsureGroup(ctx, "workers", &rheo.GroupConfig{Ordering: rheo.OrderingNone, MaxPerKey: 1})
 	return workers, err
 }
 
