@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/changes"
@@ -45,8 +46,8 @@ type GroupConfig struct {
 	// a positive MaxAttempts.
 	StrictOrder bool `json:"strict_order,omitempty"`
 	// MaxPerKey limits how many events with the same key are handled at once across all processes, so that one
-	// customer cannot occupy every handler. It implies [OrderingNone]. Set it to -1 to remove the limit. Default:
-	// no limit.
+	// customer cannot occupy every handler. It implies [OrderingNone], which you must set yourself if the group has
+	// already delivered events in the default order. Set it to -1 to remove the limit. Default: no limit.
 	MaxPerKey int `json:"max_per_key,omitempty"`
 	// MaxConcurrent limits how many handlers run at once across all processes. Set it if your handler calls a service
 	// that accepts only so many concurrent requests. Even a limit of 1 does not guarantee order. The maximum is 10,000,
@@ -85,12 +86,16 @@ type GroupConfig struct {
 	MaxRetryDelay time.Duration `json:"max_retry_delay"`
 	// Filter selects the events that the group receives; the rest are skipped at almost no cost. [FilterFor]
 	// derives a filter from your handlers. A new filter applies only to events that the group has not yet finished
-	// or skipped. You can replace a filter but not remove it, so use the condition sequence > 0 to receive
+	// or skipped. Leaving the filter out doesn't remove it, so use the condition sequence > 0 to receive
 	// everything again. Default: all events.
 	//
 	// Handlers receive only the events that their own program asked for. If the stored filter is wider, the extra
 	// events are left to the group's other processes, like events of an unknown type in [Route]. However, a filter set
 	// by an operator (see [Options].IsOperator) applies to all programs.
+	//
+	// If a program without a Revision gives an existing group its first filter, a rollback undoes that: when a consumer
+	// whose EnsureGroup named no filter is running, and no process with a filter has run for a minute, the group gets
+	// all events again.
 	Filter Filter `json:"filter,omitzero"`
 	// Revision is a version number that makes [Stream.EnsureGroup] apply these settings only once. Start at 1, and
 	// increase it whenever you change a setting. A call whose revision is not higher than the stored one changes
@@ -275,6 +280,9 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if err := cmp.Or(c.checkLimits(), g.checkRates(&c)); err != nil {
 		return err
 	}
+	if err := g.checkOrderIsKept(ctx, &c); err != nil {
+		return err
+	}
 	if c.StrictOrder {
 		c.Ordering = cmp.Or(c.Ordering, OrderingKey)
 		c.MaxAttempts = -1 // stores ignore StrictOrder, but obey MaxAttempts
@@ -320,6 +328,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	}
 	if result.IsNew && c.Filter.isEmpty() {
 		g.stream.client.ownFilters.forgetGroup(g.storeName()) // the filter belonged to a deleted group
+		g.rememberFilter(&c.Filter)
 	}
 	if result.IsNew {
 		g.logCreation(ctx, start, &stream, after)
@@ -343,6 +352,32 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	return cmp.Or(g.followRateChange(ctx, result.Before.RatePerKey, result.After.RatePerKey), orderingErr, err)
 }
 
+// checkOrderIsKept refuses a MaxPerKey that would end the default order of a group that has delivered events. It looks
+// like a tighter limit, but the group's handlers may rely on that order.
+func (g *Group) checkOrderIsKept(ctx context.Context, c *GroupConfig) error {
+	if c.MaxPerKey <= 0 || c.Ordering != "" {
+		return nil
+	}
+	info, err := g.readInfo(store.AllowPending(ctx))
+	if errors.Is(err, ErrNotFound) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	isApplied := c.Revision == 0 || c.Revision > info.Config.Revision
+	if !isApplied || !info.HasDefaultOrdering {
+		return nil
+	}
+	start := make([]int64, len(info.Partitions))
+	copy(start, info.History.Start)
+	if slices.Equal(listCursors(&info), start) {
+		return nil
+	}
+	return fmt.Errorf("%w: MaxPerKey would end the order per key in which the group has delivered its events; "+
+		"leave MaxPerKey out to keep handling one event per key at a time, or also set Ordering to OrderingNone", ErrConflict)
+}
+
 // followOrderingChange lets the store free the events that were waiting under the default ordering, once EnsureGroup has
 // replaced it.
 func (g *Group) followOrderingChange(ctx context.Context, result *changes.Result[GroupConfig]) error {
@@ -364,7 +399,7 @@ func (g *Group) storeConfig(ctx context.Context, c *GroupConfig, after []int64, 
 		ctx = changes.WithProgress(ctx, g.readProgressBefore(ctx, before, c))
 	}
 	result, err := g.changeConfig(ctx, func(ctx context.Context) error {
-		ctx = changes.WithRole(ctx, g.stream.client.role)
+		ctx = changes.WithRole(ctx, cmp.Or(changes.FindRole(ctx), g.stream.client.role))
 		return g.stream.client.store.EnsureGroup(changes.WithStart(ctx, after), g.stream.name, g.name, *c, after)
 	})
 	if result == nil || result.IsNew {

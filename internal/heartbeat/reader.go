@@ -14,13 +14,12 @@ import (
 
 // Process describes a process that runs a group.
 type Process struct {
+	ID                   int64
 	Name, Version, Build string
 	Work
 	StartedAt, SeenAt time.Time
 	Activity          *activity.Report // nil if unknown
 	Filter            string           // the program's filter as JSON; empty if it has none, or if that is unknown
-
-	id int64
 }
 
 // Group is what the records say about one group.
@@ -29,6 +28,8 @@ type Group struct {
 	Processes []Process
 	// SeenAt is the last time that any process is known to have run the group, or zero if no record mentions the group.
 	SeenAt time.Time
+	// FilterSeenAt is like SeenAt, but only for processes whose program has a filter.
+	FilterSeenAt time.Time
 }
 
 // Describe returns what the records say about each of the groups. It ignores records that it cannot decode.
@@ -68,6 +69,9 @@ func (g *Group) add(r *record, digest string, u usage, savedAt, now time.Time) {
 	if seenAt.After(g.SeenAt) {
 		g.SeenAt = seenAt
 	}
+	if u.HasFilter && seenAt.After(g.FilterSeenAt) {
+		g.FilterSeenAt = seenAt
+	}
 	if !u.IsStopped && now.Sub(savedAt) < longestSilence {
 		g.Processes = append(g.Processes, r.describeProcess(digest, u.Work, savedAt))
 	}
@@ -75,7 +79,7 @@ func (g *Group) add(r *record, digest string, u usage, savedAt, now time.Time) {
 
 func (r *record) describeProcess(digest string, work Work, savedAt time.Time) Process {
 	p := Process{Name: r.Name, Version: r.Version, Build: r.Build, Work: work, SeenAt: savedAt}
-	p.id = r.ID
+	p.ID = r.ID
 	p.Filter = r.filterByDigest[digest]
 	p.StartedAt = savedAt.Add(-time.Duration(r.Uptime) * time.Millisecond)
 	if stored, ok := r.Activity[digest]; ok || !r.IsPartial {
