@@ -200,12 +200,5 @@ func (v *view) describePause(ctx context.Context, a action, g *rheo.GroupInfo) s
 
 // describePausedKeys is like describePause for the keys of dead letters.
 func (v *view) describePausedKeys(ctx context.Context, g *rheo.GroupInfo, letters []rheo.DeadLetter) string {
-	if !g.HasLimits {
-		return ""
-	}
-	text := redriveplan.DescribePausedKeys(ctx, v.group(groupID{g.Stream, g.Name}), letters)
-	if text == "" {
-		return ""
-	}
-	return " " + text
+	return formatPauses(v.readPauses(ctx, g).DelayingLetters(letters).WithoutGroup())
 }

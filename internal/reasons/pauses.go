@@ -79,6 +79,18 @@ func (p Pauses) Delaying(keys ...string) Pauses {
 	return p.OfKeys(keys...)
 }
 
+// DelayingLetters returns the pauses that hold back the dead letters once they are redriven.
+func (p Pauses) DelayingLetters(letters []rheo.DeadLetter) Pauses {
+	if len(letters) == 0 {
+		return Pauses{}
+	}
+	keys := make([]string, len(letters))
+	for i := range letters {
+		keys[i] = letters[i].Key
+	}
+	return p.Delaying(keys...)
+}
+
 // OfGroup leaves out the pauses of keys.
 func (p Pauses) OfGroup() Pauses { return Pauses{Group: p.Group} }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/reasons"
 	"github.com/rheo-go/rheo/internal/redriveplan"
 )
 
@@ -31,7 +32,8 @@ type redrive struct {
 	filter     deadLetterFilter
 	outOfOrder bool
 	confirmed  bool
-	pauseNote  string            // empty unless a pause holds back what was redriven
+	group      *rheo.Group
+	pauses     reasons.Pauses    // those that hold back what was redriven
 	plan       *redriveplan.Plan // nil unless dead letters were left
 }
 
@@ -52,9 +54,7 @@ func (a *app) newRedriveCommand() *cobra.Command {
 			}
 		},
 		explainRest: func(events []rheo.Event) error {
-			if r.pauseNote != "" {
-				a.printNote("%s", r.pauseNote)
-			}
+			a.notePauses(r.group, r.pauses)
 			return a.explainLeft(&r, events)
 		},
 	})
@@ -90,20 +90,13 @@ func (r *redrive) sendLetters(ctx context.Context, _ *connection, group *rheo.Gr
 	n, err := group.Redrive(ctx, lettersOf(events)...)
 	r.plan = redriveplan.New(ctx, group, err)
 	if n > 0 {
-		r.pauseNote = describeWaiting(ctx, group, r.plan.DropLeft(lettersOf(events)))
+		r.group = group
+		r.pauses = readPauses(ctx, group).DelayingLetters(r.plan.DropLeft(lettersOf(events)))
 	}
 	if r.plan != nil { // the command first prints its result, and then fails in explainLeft
 		return int64(n), nil
 	}
 	return int64(n), err
-}
-
-func describeWaiting(ctx context.Context, group *rheo.Group, letters []rheo.DeadLetter) string {
-	info, err := group.Info(ctx)
-	if err == nil && info.Paused != "" {
-		return "The group is paused, so it gets nothing until the pause ends."
-	}
-	return redriveplan.DescribePausedKeys(ctx, group, letters)
 }
 
 func (r *redrive) countLeft() int {
