@@ -2,7 +2,7 @@ package breaker
 
 import (
 	"context"
-	"math/rand/v2"
+	"math"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer/breaker/circuits"
@@ -12,8 +12,9 @@ import (
 // with a delay. The deferred events are called the backlog.
 //
 // If they all became due at once, the consumer would only defer them again. Their delays are therefore spread over a
-// period that grows with their number, so that they are redelivered about as fast as they can be tried. The delays are
-// normally random, but a process that runs alone keeps slow, successful events in order.
+// period that grows with their number, so that they are redelivered about as fast as they can be tried. The events that
+// become due in any part of that period are an even sample of the backlog, except that a process that runs alone keeps
+// slow, successful events in order.
 //
 // All processes share the backlog, so each polls the group for its size. Ending all the delays at once is called a pass.
 
@@ -23,8 +24,9 @@ const (
 	// redelivered.
 	maxSpread     = 30 * time.Minute
 	maxReturnRate = 300
-	// In a large backlog, sameDelayFor consecutive events get the same delay so that a store can keep them in one row.
-	sameDelayFor = 16
+	// In a large backlog, up to maxSameDelay consecutive events get the same delay so that a store can keep them in one
+	// row.
+	maxSameDelay = 16
 
 	pollInterval       = 30 * time.Second
 	outagePollInterval = 5 * time.Second
@@ -44,7 +46,7 @@ type backlog struct {
 	usedAt         time.Time // when this process last deferred an event, or fetched a slow or deferred one
 	polled         Progress
 	polledAt       time.Time
-	othersWorkedAt time.Time // when a poll last showed that only other processes were finishing events
+	othersWorkedAt time.Time // when a poll or a wake-up last showed that only other processes were finishing events
 
 	passBegan time.Time
 	// These counts correct the last poll. deferredNew counts the events that this process has since deferred for the
@@ -54,8 +56,8 @@ type backlog struct {
 	deferredAgain int64
 
 	lineEnds  time.Time // when the last event that got a delay from joinLine is due
-	deferrals int
-	fraction  float64 // the last delay, as a fraction of the spread
+	fraction  float64   // the last delay, as a fraction of the spread
+	sameDelay int       // how many more events get that fraction
 }
 
 func (l *backlog) keepPolling(now time.Time) { l.usedAt = now }
@@ -136,13 +138,17 @@ func (l *backlog) joinLine(callTime time.Duration, handlers int, now time.Time) 
 	return delay
 }
 
-// drawDelay returns a random delay that spaces the backlog's redeliveries about one gap apart.
+// drawDelay returns a delay that spaces the backlog's redeliveries about one gap apart. Neighbours share a delay only
+// if the backlog is so large that each probe still gets events from another part of it.
 func (l *backlog) drawDelay(gap time.Duration) time.Duration {
 	spread := max(min(time.Duration(l.count())*gap, maxSpread), 2*l.timePerPass())
-	if spread < maxSpread || l.deferrals%sameDelayFor == 0 {
-		l.fraction = rand.Float64()
+	if l.sameDelay == 0 {
+		// Unlike random numbers, steps of the golden ratio leave no long stretch of the log without an early delay.
+		l.fraction = math.Mod(l.fraction+math.Phi, 1)
+		duePerProbe := int(l.count() * int64(gap) / int64(maxSpread))
+		l.sameDelay = min(max(duePerProbe, 1), maxSameDelay)
 	}
-	l.deferrals++
+	l.sameDelay--
 	return minDelay + time.Duration(l.fraction*float64(spread))
 }
 

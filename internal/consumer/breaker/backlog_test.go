@@ -123,3 +123,19 @@ func TestPollsOfGroup(t *testing.T) {
 		})
 	}
 }
+
+// Wherever 100 healthy events lie in a backlog, one of them is due within three minutes.
+func TestEarlyDelaysSampleWholeBacklog(t *testing.T) {
+	const events, run = 6000, 100
+	l := backlog{polled: Progress{Waiting: events}, fraction: 0.5}
+	gap := 0
+	for i := range events {
+		gap++
+		if l.drawDelay(probeInterval) < 3*time.Minute {
+			gap = 0
+		}
+		if gap == run {
+			t.Fatalf("none of the %d events up to %d is due early", run, i)
+		}
+	}
+}

@@ -13,6 +13,7 @@
 //   - A probe is an event in the bulkhead. Its call shows whether similar events work again.
 //   - To defer an event is to return it to the store with a delay. The store calls such an event "held".
 //   - To wake an event is to end that delay. A pass wakes all deferred events.
+//   - An allowance lets first attempts pass an open circuit after a success has proved that the service is up.
 //   - A hold is a slow or open circuit, as operators see it.
 //   - An incident lasts from the first slow call, probe or deferred event until there has been none for
 //     [circuits.QuietTime].
@@ -21,6 +22,7 @@ package breaker
 import (
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -105,6 +107,7 @@ func New(c *Config) *Breaker {
 	return &Breaker{
 		config: *c, circuits: circuits.NewCircuits(), slowCalls: make(map[*lease.Lease]bool),
 		bulkhead: bulkhead{turns: make(map[lane]time.Time), eventsByKey: make(map[string]int)},
+		backlog:  backlog{fraction: rand.Float64()},
 	}
 }
 
@@ -158,6 +161,7 @@ func (b *Breaker) endIncidentIfQuiet(now time.Time) {
 		b.hasIncident.Store(false)
 		b.circuits.EndIncident()
 		clear(b.bulkhead.eventsByKey)
+		b.bulkhead.samples = nil
 	}
 }
 
@@ -171,5 +175,5 @@ func describeEvent(l *lease.Lease) circuits.Event {
 // findCircuit returns an event's state and the circuit that causes it. The caller holds the lock.
 func (b *Breaker) findCircuit(l *lease.Lease, now time.Time) (circuits.State, *circuits.Circuit) {
 	event := describeEvent(l)
-	return b.circuits.Find(&event, now)
+	return b.circuits.FindObstacle(&event, now)
 }

@@ -43,6 +43,7 @@ type bulkhead struct {
 	queue, running []probe
 	turns          map[lane]time.Time // when each lane last started a call
 	eventsByKey    map[string]int     // new events that were queued in this incident
+	samples        samples            // where this incident's probes were in the log
 	tries          int                // probes started, for the log
 
 	budget     float64
@@ -55,34 +56,53 @@ type bulkhead struct {
 
 type probe struct {
 	*lease.Lease
-	state   circuits.State
-	cause   *circuits.Circuit
-	keyRank int // lower goes first: the key's consecutive failures, plus one unless the key is rare
+	state    circuits.State
+	cause    *circuits.Circuit
+	keyRank  int   // lower goes first: the key's consecutive failures, plus one unless the key is rare
+	distance int64 // from the nearest earlier probe; greater goes first
 }
 
 // succeeds reports whether events like this one are known to succeed, only slowly.
 func (p *probe) succeeds() bool { return p.cause.SlowTime > 0 && p.cause.Field != circuits.Earlier }
 
-// A lane groups the probes that are queued for the same kind of reason, such as a failing key. Lanes are served
-// round-robin and have separate size limits, so that neither a thousand failing keys nor an old backlog can displace
-// the new event whose success would close a type's circuit.
-type lane struct {
-	state       circuits.State
-	field       circuits.Field
-	wasDeferred bool
+// isSampled reports whether the event may fail. Events that are merely slow stay in log order instead.
+func (p *probe) isSampled() bool {
+	return p.state == circuits.Open || p.state == circuits.Slow && p.cause.Field == circuits.Earlier
 }
 
-func (p *probe) lane() lane { return lane{p.state, p.cause.Field, p.Token.WasHeld} }
+// A lane groups the probes that are queued for the same kind of reason, such as a failing key. Lanes are served
+// round-robin and have separate size limits, so that neither a thousand failing keys nor an old backlog can displace
+// the new event whose success would close a type's circuit. The retries of the events that opened a circuit have a lane
+// too, because they are the only calls that succeed if every event fails just once.
+type lane struct {
+	state  circuits.State
+	field  circuits.Field
+	origin origin
+}
+
+// origin says why an event was due.
+type origin int
+
+const (
+	newEvent origin = iota
+	ordinaryRetry
+	deferredEvent
+)
+
+func (p *probe) lane() lane {
+	l := lane{p.state, p.cause.Field, newEvent}
+	switch {
+	case p.Token.WasHeld:
+		l.origin = deferredEvent
+	case p.Event.Attempt > 1 && p.state == circuits.Open && p.cause.Field != circuits.Key:
+		l.origin = ordinaryRetry
+	}
+	return l
+}
 
 // compare breaks ties between lanes, in favour of new events.
 func (l lane) compare(other lane) int {
-	switch {
-	case l.wasDeferred == other.wasDeferred:
-		return cmp.Or(cmp.Compare(l.state, other.state), cmp.Compare(l.field, other.field))
-	case l.wasDeferred:
-		return 1
-	}
-	return -1
+	return cmp.Or(cmp.Compare(l.origin, other.origin), cmp.Compare(l.state, other.state), cmp.Compare(l.field, other.field))
 }
 
 // compare orders probes so that lanes take turns, as do the circuits within a lane. Within a circuit, the event that is
@@ -91,16 +111,17 @@ func (h *bulkhead) compare(x, y probe) int {
 	if x.lane() != y.lane() {
 		return cmp.Or(h.turns[x.lane()].Compare(h.turns[y.lane()]), x.lane().compare(y.lane()))
 	}
-	byAge := cmp.Or(y.Event.Timestamp.Compare(x.Event.Timestamp), cmp.Compare(y.Event.Sequence, x.Event.Sequence))
-	if x.state == circuits.Slow && (!x.Token.WasHeld || x.cause.Field != circuits.Earlier) { // merely slow events stay in log order
-		byAge = -byAge
-	}
 	return cmp.Or(
 		x.cause.TriedAt().Compare(y.cause.TriedAt()),
 		cmp.Compare(x.keyRank, y.keyRank),
 		cmp.Compare(x.Event.Attempt, y.Event.Attempt),
-		byAge,
+		cmp.Compare(y.distance, x.distance),
+		compareAge(x, y),
 	)
+}
+
+func compareAge(x, y probe) int {
+	return cmp.Or(x.Event.Timestamp.Compare(y.Event.Timestamp), cmp.Compare(x.Event.Sequence, y.Event.Sequence))
 }
 
 func (h *bulkhead) add(l *lease.Lease) {
@@ -145,6 +166,10 @@ func (b *Breaker) updateQueue(now time.Time) (healthy []*lease.Lease) {
 		p.keyRank = b.circuits.CountFailures(p.Key)
 		if p.state == circuits.Open && h.eventsByKey[p.Key] > rareEvents {
 			p.keyRank++
+		}
+		p.distance = 0
+		if p.isSampled() {
+			p.distance = h.samples.measureDistance(p.Event.Sequence)
 		}
 		if p.state == circuits.Closed && p.IsQueued() {
 			p.SetProbe(false)
@@ -203,6 +228,9 @@ func (b *Breaker) takeProbes(most int, now time.Time) (taken []*lease.Lease) {
 			room.whileOpen--
 			h.budget -= b.chooseCost(p.cause)
 		}
+		if p.isSampled() {
+			h.samples.add(p.Event.Sequence)
+		}
 		h.tries++
 		h.turns[p.lane()] = now
 		p.cause.NoteTry(now)
@@ -232,6 +260,7 @@ func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlemen
 	slices.SortFunc(h.queue, h.compare)
 	limitsKeys := b.config.Owner.DescribeGroup().LimitsKeys
 	kept := make(map[lane]int)
+	var excess []probe
 	for _, p := range h.queue {
 		wait := p.chooseQueueTime(limitsKeys, now)
 		if p.succeeds() && b.backlog.polled.Peers == 0 { // no other process could start it sooner
@@ -241,9 +270,13 @@ func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlemen
 			most--
 			kept[p.lane()]++
 		} else if p.GiveBack() {
-			decision := lease.Decision{Outcome: store.Release, Delay: b.planDeferral(p, now), IsDeferred: true}
-			deferred = append(deferred, lease.Settlement{Lease: p.Lease, Decision: decision})
+			excess = append(excess, p)
 		}
+	}
+	slices.SortFunc(excess, compareAge) // the delays depend on which events are neighbours
+	for _, p := range excess {
+		decision := lease.Decision{Outcome: store.Release, Delay: b.planDeferral(p, now), IsDeferred: true}
+		deferred = append(deferred, lease.Settlement{Lease: p.Lease, Decision: decision})
 	}
 	h.queue = slices.DeleteFunc(h.queue, probe.IsDecided)
 	return deferred

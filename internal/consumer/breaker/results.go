@@ -12,6 +12,7 @@ import (
 //
 //	the failed event                                                 is redelivered
 //	has a delay that the handler asked for                           after that delay
+//	had an allowance, and has attempts left                          after its backoff, or when it is woken
 //	has an open circuit, and many events wait or everything fails    after a deferral (backlog.go)
 //	was deferred and has a long backoff, and many events wait        after a deferral
 //	has an open circuit, was slow, or may belong to an outage        after its backoff, or when it is woken
@@ -60,6 +61,10 @@ func (b *Breaker) noteSuccess(l *lease.Lease, isFirst bool, now time.Time) {
 	call := circuits.Call{Event: describeEvent(l), Took: l.TimeWorked()}
 	if isFirst {
 		call.IsSlow = b.speeds.NoteSuccess(&call, now) && b.limitsSlowCalls()
+	}
+	if b.circuits.EarnAllowance(&call, now) {
+		b.waker.requestPass()
+		b.noteTrouble(now)
 	}
 	for _, c := range b.circuits.NoteSuccess(&call, now) {
 		b.noteRecovery(c, now)
@@ -114,10 +119,16 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *circuits.Call, group *cir
 		cause.WakeOnRecovery()
 		d.IsQuiet = true // the log reports the open circuit instead
 	}
+	isLast := group.MaxAttempts > 0 && l.Event.Attempt >= group.MaxAttempts
+	obstacle, _ := b.circuits.FindObstacle(&call.Event, now)
+	hadAllowance := isOpen && obstacle != circuits.Open
 	if d.IsBackoff {
 		isDistant := d.Delay > longBackoff
 		mayBeOutage := group.HasBacklog || b.circuits.SharesOutage(&call.Event, group)
 		switch {
+		case hadAllowance && !isLast: // the circuit for deferred retries stops these if they fail too
+			d.IsDeferred = true
+			b.backlog.keepPolling(now)
 		case isOpen && (group.HasBacklog || b.circuits.Everything.State == circuits.Open):
 			d.IsDeferred = true
 			d.Delay = b.planDeferral(probe{Lease: l, state: state, cause: cause}, now) + min(call.Took, maxRest)
@@ -135,11 +146,13 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *circuits.Call, group *cir
 		}
 	}
 
-	isLast := group.MaxAttempts > 0 && l.Event.Attempt >= group.MaxAttempts
 	// During an outage, an event's last attempt doesn't count. Ordered partitions are exempt, because one bad event
 	// would then block its partition.
 	mayBeSpared := (isOpen || call.WasDeferred) && group.OrderedPartitions == 0
-	if isLast && mayBeSpared && b.circuits.IsOutage(&call.Event, b.backlog.countUnfinished(), now) {
+	if !isLast || !mayBeSpared {
+		return
+	}
+	if b.circuits.IsOutage(&call.Event, b.backlog.countUnfinished(), now) || hadAllowance && b.circuits.MayBeRelapse(&call.Event) {
 		d.Outcome = store.Release
 		d.IsDeferred = d.IsBackoff
 	}

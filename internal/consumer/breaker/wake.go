@@ -52,10 +52,14 @@ func (w *waker) isBusy() bool { return w.wantsAll || w.isCalling }
 func (w *waker) requestPass() { w.wantsAll = true }
 
 // noteWoken records that a fetch returned a woken event. If this process has neither made nor planned a pass recently,
-// another process made one, so we postpone our next pass. The caller holds the lock.
+// another process made one, so we postpone our next pass. That process has had a success, so if everything fails here,
+// we also leave the woken events to it instead of deferring them again. The caller holds the lock.
 func (b *Breaker) noteWoken(now time.Time) {
 	if b.backlog.isPassDue(now) && !b.waker.wantsAll {
 		b.backlog.beginPass(now)
+		if b.backlog.polled.Peers > 0 && !b.circuits.HasProof() {
+			b.backlog.othersWorkedAt = now
+		}
 	}
 }
 

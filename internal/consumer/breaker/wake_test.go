@@ -169,3 +169,27 @@ func TestHangingWakeUp(t *testing.T) {
 		expect(t, "log", c.log.String(), "")
 	})
 }
+
+// A process in which everything fails would defer the woken events much faster than the other process can try them.
+func TestWokenEventsAreLeftToProcessThatWokeThem(t *testing.T) {
+	for peers, want := range []Pace{InRounds, OneInRound} {
+		withConsumer(t, func(c *testConsumer) {
+			c.failAll(event{})
+			c.poll(Progress{Waiting: 6000, Peers: peers})
+			c.queue(event{woken: true})
+			expect(t, fmt.Sprint("pace with ", peers, " peers"), c.plan().Pace, want)
+		})
+	}
+}
+
+// After a restart, only the circuit for deferred events is open, and the success of a new event doesn't close it.
+func TestFirstProofWakesDeferredEvents(t *testing.T) {
+	withConsumer(t, func(c *testConsumer) {
+		c.failAll(event{deferred: true})
+		for range 3 {
+			c.succeed(event{})
+			c.idle(5 * time.Second)
+		}
+		expect(t, "wake-ups", len(c.repairs), 1)
+	})
+}

@@ -72,11 +72,12 @@ func TestFailingKeyOrTypeIsHeld(t *testing.T) {
 	for name, scene := range map[string]struct {
 		bad   func(int) rheo.Event
 		holds int
+		calls int64 // that may fail; each key can use 20 first attempts before its own circuit opens
 	}{
-		"one key":            {withKeys("down", 1), 1},
-		"ten keys":           {withKeys("down", 10), 10},
-		"one after the next": {func(i int) rheo.Event { return rheo.Event{Key: fmt.Sprint("down", i/500)} }, 3},
-		"one type":           {func(i int) rheo.Event { return rheo.Event{Key: fmt.Sprint(i), Type: "down"} }, 1},
+		"one key":            {withKeys("down", 1), 1, 350},
+		"ten keys":           {withKeys("down", 10), 10, 400},
+		"one after the next": {func(i int) rheo.Event { return rheo.Event{Key: fmt.Sprint("down", i/500)} }, 3, 350},
+		"one type":           {func(i int) rheo.Event { return rheo.Event{Key: fmt.Sprint(i), Type: "down"} }, 1, 350},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -96,7 +97,7 @@ func TestFailingKeyOrTypeIsHeld(t *testing.T) {
 					t.Errorf("%d of 20 healthy events were handled", n)
 				}
 				b.pass(3 * time.Minute)
-				if n := c.failed.Load(); n > 350 {
+				if n := c.failed.Load(); n > scene.calls {
 					t.Errorf("%d calls have failed", n)
 				}
 				b.waitForWarnings(scene.holds) // a key is named after 20 failures, and chance decides which keys are probed

@@ -25,6 +25,7 @@ type trouble struct {
 	backlog    func(i int) rheo.Event
 	newFail    bool // the new events fail, too
 	firstFails bool // every call of the first consumer fails, and no other
+	sharesType bool // new events of the backlog's type succeed, which gives the backlog its first attempts
 }
 
 const troubleBacklog, troubleTime = 600, 5 * time.Minute
@@ -99,9 +100,9 @@ func TestTroublesWithRestarts(t *testing.T) {
 	ownKeys := withKeys("old", troubleBacklog)
 	for name, trouble := range map[string]trouble{
 		"outage":             {backlog: ownKeys, newFail: true},
-		"100 keys":           {backlog: withKeys("down", 100)},
+		"100 keys":           {backlog: withKeys("down", 100), sharesType: true},
 		"one type":           {backlog: func(i int) rheo.Event { return rheo.Event{Key: fmt.Sprint(i), Type: "unknown"} }},
-		"payloads":           {backlog: ownKeys},
+		"payloads":           {backlog: ownKeys, sharesType: true},
 		"one broken process": {backlog: ownKeys, firstFails: true},
 	} {
 		for ordering, consumers := range map[rheo.Ordering]int{rheo.OrderingNone: 3, rheo.OrderingKey: 2} {
@@ -138,7 +139,11 @@ func (b *testbed) playTrouble(trouble trouble, consumers int) {
 	stopAll(runs)
 	s.expectInTime(b.t)
 	expectEqual(b.t, "dead letters", b.deadLetters(), nil)
-	if most := 2*consumers*int(troubleTime.Seconds()) + 30*starts; s.failures > most {
+	most := 2*consumers*int(troubleTime.Seconds()) + 30*starts
+	if trouble.sharesType {
+		most += troubleBacklog
+	}
+	if s.failures > most {
 		b.t.Errorf("%d calls have failed, want at most %d", s.failures, most)
 	}
 }

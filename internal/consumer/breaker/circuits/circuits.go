@@ -52,11 +52,17 @@ type Circuits struct {
 	// A wake-up makes many deferred events due at once, and one success isn't enough to trust them with every handler.
 	// After a slow call, they count as slow until quickCallsNeeded of them have been handled quickly.
 	quickCallsNeeded int
+
+	provenAt   time.Time             // when a success last proved that the service is up (allowance.go)
+	allowances map[string]*allowance // by event type
 }
 
 // NewCircuits returns circuits that are all closed.
 func NewCircuits() *Circuits {
-	all := &Circuits{byScope: make(map[Scope]*Circuit), keyChance: chance{least: 1}, typeChance: chance{least: slowThreshold}}
+	all := &Circuits{
+		byScope: make(map[Scope]*Circuit), allowances: make(map[string]*allowance),
+		keyChance: chance{least: 1}, typeChance: chance{least: slowThreshold},
+	}
 	for _, scope := range []Scope{untried, retried, everything} {
 		all.byScope[scope] = &Circuit{Scope: scope}
 	}
@@ -78,8 +84,20 @@ func (all *Circuits) circuitsOf(e *Event) iter.Seq[*Circuit] {
 // Find returns the worst state among an event's circuits and the narrowest circuit in that state, or nil if all are
 // closed. It marks that circuit as used, which ListHolds and ForgetUnused depend on.
 func (all *Circuits) Find(e *Event, now time.Time) (worst State, cause *Circuit) {
+	return all.findWorst(e, false, now)
+}
+
+// FindObstacle is like Find, but it skips the open circuits that the event's allowance lets it pass.
+func (all *Circuits) FindObstacle(e *Event, now time.Time) (worst State, cause *Circuit) {
+	return all.findWorst(e, all.hasAllowance(e), now)
+}
+
+func (all *Circuits) findWorst(e *Event, hasAllowance bool, now time.Time) (worst State, cause *Circuit) {
 	for c := range all.circuitsOf(e) {
 		state := c.State
+		if state == Open && hasAllowance && c.Field != Key {
+			state = Closed
+		}
 		if c.Field == Earlier && all.quickCallsNeeded > 0 {
 			state = max(state, Slow)
 		}
@@ -163,6 +181,7 @@ func (all *Circuits) NoteSlow(call *Call, others Others, now time.Time) {
 func (all *Circuits) NoteFailure(call *Call, group *Group, now time.Time) {
 	const callsPerPartition = 5
 	all.noteSpeed(call)
+	all.spendAllowance(call)
 	isNew := call.isNew()
 	for _, c := range all.assignBlame(call, Open, now) {
 		threshold := Threshold
@@ -231,8 +250,12 @@ func (all *Circuits) noteSpeed(call *Call) {
 }
 
 // EndIncident stops treating deferred events as slow. Other processes may have finished them all, leaving none for this
-// process to see succeed.
-func (all *Circuits) EndIncident() { all.quickCallsNeeded = 0 }
+// process to see succeed. It also ends the allowances.
+func (all *Circuits) EndIncident() {
+	all.quickCallsNeeded = 0
+	all.provenAt = time.Time{}
+	clear(all.allowances)
+}
 
 // ForgetUnused removes or resets the circuits that haven't been used for keepTime, except the circuit for all events.
 // At maxCircuits, it also removes the key and type circuits that aren't open.
