@@ -24,6 +24,7 @@ type Incident struct {
 	Config      rheo.GroupConfig
 
 	Bursts   []Burst
+	Tenants  []TenantImport
 	Troubles []Trouble
 	Restarts []Restart
 	Operation
@@ -39,6 +40,7 @@ const (
 	Keys       Scope = "keys"
 	OneKey     Scope = "key"
 	Types      Scope = "types"
+	Tenants    Scope = "tenants"  // the imports of the tenants that are down
 	Payloads   Scope = "payloads" // individual events, on every attempt
 	Calls      Scope = "calls"    // individual attempts
 	Process    Scope = "process"  // process 0
@@ -89,7 +91,23 @@ func Generate(seed uint64) Incident {
 			IsKill:  random.IntN(2) == 0,
 		})
 	}
+	if seed%7 == 3 {
+		in.addTenants(random)
+	}
 	return in
+}
+
+// addTenants moves the trouble to two tenants, whose imports surround that of a healthy one. Every event has its own
+// key, so no key's circuit can tell the tenants apart.
+func (in *Incident) addTenants(random *rand.Rand) {
+	trouble := &in.Troubles[0]
+	trouble.Scope = Tenants
+	trouble.CallTime = drawDuration(random, time.Millisecond, 200*time.Millisecond)
+	trouble.Succeeds = false
+	in.Traffic.Keys = max(in.Traffic.Keys, 1000)
+	for _, isDown := range []bool{true, false, true} {
+		in.Tenants = append(in.Tenants, TenantImport{At: trouble.From, Events: int(drawFloat(random, 100, 1000)), IsDown: isDown})
+	}
 }
 
 func drawConfig(random *rand.Rand, traffic Traffic) rheo.GroupConfig {
@@ -160,6 +178,8 @@ func (in *Incident) isInScope(trouble Trouble, e *Event, process int) bool {
 		return float64(e.Key) < trouble.Share*float64(in.Traffic.Keys)
 	case OneKey:
 		return e.Key == trouble.Key
+	case Tenants:
+		return e.isTenantDown
 	case Types:
 		return float64(e.Type) < trouble.Share*float64(in.Traffic.Types)
 	case Payloads:
@@ -175,10 +195,10 @@ func (in *Incident) isInScope(trouble Trouble, e *Event, process int) bool {
 
 func (in *Incident) String() string {
 	return fmt.Sprintf("seed %d: %+v, calls of %v (spread %v), %d processes with %d handlers, "+
-		"%d partitions, ordering %s, %d per key, %d at once, rate %v, rate per key %v, types %v, troubles %+v, restarts %+v",
+		"%d partitions, ordering %s, %d per key, %d at once, rate %v, rate per key %v, types %v, tenants %+v, troubles %+v, restarts %+v",
 		in.Seed, in.Traffic, in.CallTime, in.Spread, in.Processes, in.Concurrency,
 		in.Partitions, in.Config.Ordering, in.Config.MaxPerKey, in.Config.MaxConcurrent, in.Config.Rate, in.Config.RatePerKey,
-		in.Config.Filter.Types, in.Troubles, in.Restarts)
+		in.Config.Filter.Types, in.Tenants, in.Troubles, in.Restarts)
 }
 
 func drawOne[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }

@@ -25,6 +25,13 @@ type Burst struct {
 	Key, Events int
 }
 
+// TenantImport is a number of events that one tenant appends at once, each with a key of its own.
+type TenantImport struct {
+	At     time.Duration
+	Events int
+	IsDown bool // a trouble with the scope Tenants affects the events
+}
+
 // Event describes an event and its handler calls.
 type Event struct {
 	Key, Type int
@@ -36,6 +43,7 @@ type Event struct {
 	process       int // the process that made the successful call
 	partition     int // only in a Workload
 	isRejected    bool
+	isTenantDown  bool
 	payload       float64 // uniform in [0, 1)
 	callTime      time.Duration
 	waitEnds      time.Duration // end of the Operation.FirstWait delay
@@ -84,6 +92,13 @@ func (in *Incident) listEvents() []*Event {
 	for _, burst := range in.Bursts {
 		for range burst.Events {
 			events = append(events, &Event{Key: burst.Key, Appended: burst.At, callTime: in.CallTime})
+		}
+	}
+	key := traffic.Keys
+	for _, tenant := range in.Tenants {
+		for range tenant.Events {
+			events = append(events, &Event{Key: key, Appended: tenant.At, callTime: in.CallTime, isTenantDown: tenant.IsDown})
+			key++
 		}
 	}
 	slices.SortStableFunc(events, func(a, b *Event) int { return cmp.Compare(a.Appended, b.Appended) })
