@@ -65,10 +65,8 @@ type probe struct {
 // succeeds reports whether events like this one are known to succeed, only slowly.
 func (p *probe) succeeds() bool { return p.cause.SlowTime > 0 && p.cause.Field != circuits.Earlier }
 
-// isSampled reports whether the event may fail. Events that are merely slow stay in log order instead.
-func (p *probe) isSampled() bool {
-	return p.state == circuits.Open || p.state == circuits.Slow && p.cause.Field == circuits.Earlier
-}
+// isSampled reports whether events like this one fail quickly. Calls that hang allow too few probes for a sample.
+func (p *probe) isSampled() bool { return p.state == circuits.Open && !p.cause.Hangs() }
 
 // A lane groups the probes that are queued for the same kind of reason, such as a failing key. Lanes are served
 // round-robin and have separate size limits, so that neither a thousand failing keys nor an old backlog can displace
@@ -111,17 +109,17 @@ func (h *bulkhead) compare(x, y probe) int {
 	if x.lane() != y.lane() {
 		return cmp.Or(h.turns[x.lane()].Compare(h.turns[y.lane()]), x.lane().compare(y.lane()))
 	}
+	byAge := cmp.Or(y.Event.Timestamp.Compare(x.Event.Timestamp), cmp.Compare(y.Event.Sequence, x.Event.Sequence))
+	if x.state == circuits.Slow && (!x.Token.WasHeld || x.cause.Field != circuits.Earlier) { // merely slow events stay in log order
+		byAge = -byAge
+	}
 	return cmp.Or(
 		x.cause.TriedAt().Compare(y.cause.TriedAt()),
 		cmp.Compare(x.keyRank, y.keyRank),
 		cmp.Compare(x.Event.Attempt, y.Event.Attempt),
 		cmp.Compare(y.distance, x.distance),
-		compareAge(x, y),
+		byAge,
 	)
-}
-
-func compareAge(x, y probe) int {
-	return cmp.Or(x.Event.Timestamp.Compare(y.Event.Timestamp), cmp.Compare(x.Event.Sequence, y.Event.Sequence))
 }
 
 func (h *bulkhead) add(l *lease.Lease) {
@@ -270,10 +268,11 @@ func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlemen
 			most--
 			kept[p.lane()]++
 		} else if p.GiveBack() {
+			p.distance = 0 // neighbours in the log must be deferred together, to share a delay
 			excess = append(excess, p)
 		}
 	}
-	slices.SortFunc(excess, compareAge) // the delays depend on which events are neighbours
+	slices.SortFunc(excess, h.compare)
 	for _, p := range excess {
 		decision := lease.Decision{Outcome: store.Release, Delay: b.planDeferral(p, now), IsDeferred: true}
 		deferred = append(deferred, lease.Settlement{Lease: p.Lease, Decision: decision})

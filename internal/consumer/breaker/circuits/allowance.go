@@ -101,7 +101,7 @@ func (all *Circuits) isProof(call *Call, now time.Time) bool {
 		if c == nil || c.State != Open || began.Before(c.Since) {
 			continue
 		}
-		if c.streak.slowFailures < slowThreshold && now.Sub(c.usedAt) < QuietTime {
+		if !c.Hangs() && now.Sub(c.usedAt) < QuietTime {
 			return true
 		}
 	}

@@ -103,7 +103,7 @@ func (c *Circuit) addFailure(call *Call, threshold int, now time.Time) {
 	if c.State == Open {
 		return
 	}
-	hangs := s.slowFailures >= slowThreshold || c.Field == Key && s.slowFailures >= slowKeyThreshold
+	hangs := c.Hangs() || c.Field == Key && s.slowFailures >= slowKeyThreshold
 	if hangs || s.failures >= threshold {
 		s.reason = call.Reason
 		c.setState(Open, now)
@@ -122,6 +122,9 @@ func (c *Circuit) addSuccess(call *Call, now time.Time) {
 	c.workedAt = timing.Later(c.workedAt, now.Add(-call.Took))
 	c.setState(Closed, now)
 }
+
+// Hangs reports whether several of the consecutive failures were slow.
+func (c *Circuit) Hangs() bool { return c.streak.slowFailures >= slowThreshold }
 
 // CountFailures returns how many calls have failed in a row.
 func (c *Circuit) CountFailures() int { return c.streak.failures }
