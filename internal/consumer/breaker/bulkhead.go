@@ -65,8 +65,11 @@ type probe struct {
 // succeeds reports whether events like this one are known to succeed, only slowly.
 func (p *probe) succeeds() bool { return p.cause.SlowTime > 0 && p.cause.Field != circuits.Earlier }
 
-// isSampled reports whether events like this one fail quickly. Calls that hang allow too few probes for a sample.
-func (p *probe) isSampled() bool { return p.state == circuits.Open && !p.cause.Hangs() }
+// isSampled reports whether the event is part of a backlog that fails quickly. Calls that hang allow too few probes for
+// a sample.
+func (p *probe) isSampled() bool {
+	return p.Token.WasHeld && p.state == circuits.Open && !p.cause.Hangs()
+}
 
 // A lane groups the probes that are queued for the same kind of reason, such as a failing key. Lanes are served
 // round-robin and have separate size limits, so that neither a thousand failing keys nor an old backlog can displace
@@ -273,8 +276,12 @@ func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlemen
 		}
 	}
 	slices.SortFunc(excess, h.compare)
+	isYielding := b.choosePace(now) == OneInRound
 	for _, p := range excess {
 		decision := lease.Decision{Outcome: store.Release, Delay: b.planDeferral(p, now), IsDeferred: true}
+		if isYielding && p.Event.Attempt == 1 { // another process can try it, and may have no reason to wake it again
+			decision.Delay = minDelay
+		}
 		deferred = append(deferred, lease.Settlement{Lease: p.Lease, Decision: decision})
 	}
 	h.queue = slices.DeleteFunc(h.queue, probe.IsDecided)

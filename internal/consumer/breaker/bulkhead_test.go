@@ -110,12 +110,13 @@ func TestOrderOfProbes(t *testing.T) {
 		events []event // in the order of the log
 		want   []int
 	}{
-		"far from earlier probes":     {repeat(9, event{kind: "down"}), []int{8, 0, 4, 6, 2}},
-		"but one retry among them":    {append(repeat(3, event{kind: "down"}), event{kind: "down", attempt: 2}), []int{2, 3, 0, 1}},
-		"newest first if calls hang":  {repeat(3, event{kind: "hangs"}), []int{2, 1, 0}},
+		"newest failing event first":  {repeat(3, event{kind: "down"}), []int{2, 1, 0}},
+		"far from earlier probes":     {repeat(9, event{kind: "down", deferred: true}), []int{8, 0, 4, 6, 2}},
+		"retries take turns too":      {append(repeat(3, event{kind: "down"}), event{kind: "down", attempt: 2}), []int{2, 3, 1, 0}},
+		"newest first if calls hang":  {repeat(3, event{kind: "hangs", deferred: true}), []int{2, 1, 0}},
 		"fewest attempts first":       {[]event{{key: "a"}, {key: "a", attempt: 2}}, []int{0, 1}},
 		"keys without failures first": {[]event{{kind: "down"}, {kind: "down", key: "failed"}}, []int{0, 1}},
-		"rare keys first":             {append(repeat(1, event{kind: "down"}), repeat(6, event{kind: "down", key: "busy"})...), []int{0, 6, 3, 5, 4}}, // on half of the handlers
+		"rare keys first":             {append(repeat(1, event{kind: "down"}), repeat(6, event{kind: "down", key: "busy"})...), []int{0, 6, 5, 4, 3}}, // on half of the handlers
 		"slow events in log order":    {repeat(3, event{key: "slow"}), []int{0, 1, 2}},
 		"even if they were deferred":  {repeat(2, event{key: "slow", deferred: true}), []int{0, 1}},
 		"unless they may be failing":  {repeat(2, event{deferred: true}), []int{1, 0}},

@@ -178,6 +178,8 @@ func TestWokenEventsAreLeftToProcessThatWokeThem(t *testing.T) {
 			c.poll(Progress{Waiting: 6000, Peers: peers})
 			c.queue(event{woken: true})
 			expect(t, fmt.Sprint("pace with ", peers, " peers"), c.plan().Pace, want)
+			c.idle(15 * time.Second)
+			expect(t, "the event is due again at once", c.deferred[0].Decision.Delay == minDelay, peers > 0)
 		})
 	}
 }
