@@ -43,6 +43,7 @@ type bulkhead struct {
 	queue, running []probe
 	turns          map[lane]time.Time // when each lane last started a call
 	eventsByKey    map[string]int     // new events that were queued in this incident
+	samples        samples            // where this incident's probes were in the log
 	tries          int                // probes started, for the log
 
 	budget     float64
@@ -55,34 +56,54 @@ type bulkhead struct {
 
 type probe struct {
 	*lease.Lease
-	state   circuits.State
-	cause   *circuits.Circuit
-	keyRank int // lower goes first: the key's consecutive failures, plus one unless the key is rare
+	state    circuits.State
+	cause    *circuits.Circuit
+	keyRank  int   // lower goes first: the key's consecutive failures, plus one unless the key is rare
+	distance int64 // from the nearest earlier probe; greater goes first
 }
 
 // succeeds reports whether events like this one are known to succeed, only slowly.
 func (p *probe) succeeds() bool { return p.cause.SlowTime > 0 && p.cause.Field != circuits.Earlier }
 
-// A lane groups the probes that are queued for the same kind of reason, such as a failing key. Lanes are served
-// round-robin and have separate size limits, so that neither a thousand failing keys nor an old backlog can displace
-// the new event whose success would close a type's circuit.
-type lane struct {
-	state       circuits.State
-	field       circuits.Field
-	wasDeferred bool
+// isSampled reports whether the event is part of a backlog that fails quickly. Calls that hang allow too few probes for
+// a sample.
+func (p *probe) isSampled() bool {
+	return p.Token.WasHeld && p.state == circuits.Open && !p.cause.Hangs()
 }
 
-func (p *probe) lane() lane { return lane{p.state, p.cause.Field, p.Token.WasHeld} }
+// A lane groups the probes that are queued for the same kind of reason, such as a failing key. Lanes are served
+// round-robin and have separate size limits, so that neither a thousand failing keys nor an old backlog can displace
+// the new event whose success would close a type's circuit. The retries of the events that opened a circuit have a lane
+// too, because they are the only calls that succeed if every event fails just once.
+type lane struct {
+	state  circuits.State
+	field  circuits.Field
+	origin origin
+}
+
+// origin says why an event was due.
+type origin int
+
+const (
+	newEvent origin = iota
+	ordinaryRetry
+	deferredEvent
+)
+
+func (p *probe) lane() lane {
+	l := lane{p.state, p.cause.Field, newEvent}
+	switch {
+	case p.Token.WasHeld:
+		l.origin = deferredEvent
+	case p.Event.Attempt > 1 && p.state == circuits.Open && p.cause.Field != circuits.Key:
+		l.origin = ordinaryRetry
+	}
+	return l
+}
 
 // compare breaks ties between lanes, in favour of new events.
 func (l lane) compare(other lane) int {
-	switch {
-	case l.wasDeferred == other.wasDeferred:
-		return cmp.Or(cmp.Compare(l.state, other.state), cmp.Compare(l.field, other.field))
-	case l.wasDeferred:
-		return 1
-	}
-	return -1
+	return cmp.Or(cmp.Compare(l.origin, other.origin), cmp.Compare(l.state, other.state), cmp.Compare(l.field, other.field))
 }
 
 // compare orders probes so that lanes take turns, as do the circuits within a lane. Within a circuit, the event that is
@@ -99,6 +120,7 @@ func (h *bulkhead) compare(x, y probe) int {
 		x.cause.TriedAt().Compare(y.cause.TriedAt()),
 		cmp.Compare(x.keyRank, y.keyRank),
 		cmp.Compare(x.Event.Attempt, y.Event.Attempt),
+		cmp.Compare(y.distance, x.distance),
 		byAge,
 	)
 }
@@ -145,6 +167,10 @@ func (b *Breaker) updateQueue(now time.Time) (healthy []*lease.Lease) {
 		p.keyRank = b.circuits.CountFailures(p.Key)
 		if p.state == circuits.Open && h.eventsByKey[p.Key] > rareEvents {
 			p.keyRank++
+		}
+		p.distance = 0
+		if p.isSampled() {
+			p.distance = h.samples.measureDistance(p.Event.Sequence)
 		}
 		if p.state == circuits.Closed && p.IsQueued() {
 			p.SetProbe(false)
@@ -203,6 +229,9 @@ func (b *Breaker) takeProbes(most int, now time.Time) (taken []*lease.Lease) {
 			room.whileOpen--
 			h.budget -= b.chooseCost(p.cause)
 		}
+		if p.isSampled() {
+			h.samples.add(p.Event.Sequence)
+		}
 		h.tries++
 		h.turns[p.lane()] = now
 		p.cause.NoteTry(now)
@@ -232,6 +261,7 @@ func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlemen
 	slices.SortFunc(h.queue, h.compare)
 	limitsKeys := b.config.Owner.DescribeGroup().LimitsKeys
 	kept := make(map[lane]int)
+	var excess []probe
 	for _, p := range h.queue {
 		wait := p.chooseQueueTime(limitsKeys, now)
 		if p.succeeds() && b.backlog.polled.Peers == 0 { // no other process could start it sooner
@@ -241,9 +271,18 @@ func (b *Breaker) trimQueue(most int, now time.Time) (deferred []lease.Settlemen
 			most--
 			kept[p.lane()]++
 		} else if p.GiveBack() {
-			decision := lease.Decision{Outcome: store.Release, Delay: b.planDeferral(p, now), IsDeferred: true}
-			deferred = append(deferred, lease.Settlement{Lease: p.Lease, Decision: decision})
+			p.distance = 0 // neighbours in the log must be deferred together, to share a delay
+			excess = append(excess, p)
 		}
+	}
+	slices.SortFunc(excess, h.compare)
+	isYielding := b.choosePace(now) == OneInRound
+	for _, p := range excess {
+		decision := lease.Decision{Outcome: store.Release, Delay: b.planDeferral(p, now), IsDeferred: true}
+		if isYielding && p.Event.Attempt == 1 { // another process can try it, and may have no reason to wake it again
+			decision.Delay = minDelay
+		}
+		deferred = append(deferred, lease.Settlement{Lease: p.Lease, Decision: decision})
 	}
 	h.queue = slices.DeleteFunc(h.queue, probe.IsDecided)
 	return deferred

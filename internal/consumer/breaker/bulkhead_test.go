@@ -111,7 +111,10 @@ func TestOrderOfProbes(t *testing.T) {
 		want   []int
 	}{
 		"newest failing event first":  {repeat(3, event{kind: "down"}), []int{2, 1, 0}},
-		"fewest attempts first":       {[]event{{kind: "down"}, {kind: "down", attempt: 2}}, []int{0, 1}},
+		"far from earlier probes":     {repeat(9, event{kind: "down", deferred: true}), []int{8, 0, 4, 6, 2}},
+		"retries take turns too":      {append(repeat(3, event{kind: "down"}), event{kind: "down", attempt: 2}), []int{2, 3, 1, 0}},
+		"newest first if calls hang":  {repeat(3, event{kind: "hangs", deferred: true}), []int{2, 1, 0}},
+		"fewest attempts first":       {[]event{{key: "a"}, {key: "a", attempt: 2}}, []int{0, 1}},
 		"keys without failures first": {[]event{{kind: "down"}, {kind: "down", key: "failed"}}, []int{0, 1}},
 		"rare keys first":             {append(repeat(1, event{kind: "down"}), repeat(6, event{kind: "down", key: "busy"})...), []int{0, 6, 5, 4, 3}}, // on half of the handlers
 		"slow events in log order":    {repeat(3, event{key: "slow"}), []int{0, 1, 2}},
@@ -127,6 +130,9 @@ func TestOrderOfProbes(t *testing.T) {
 				c.open(event{key: "a"})
 				c.open(event{key: "b"})
 				c.open(event{kind: "down"})
+				for range 4 {
+					c.call(event{kind: "hangs"}, time.Minute, failure)
+				}
 				c.fail(event{key: "failed"})
 				c.slowDown("slow", time.Second)
 				c.bulkhead.budget = 20
