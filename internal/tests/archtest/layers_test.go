@@ -297,7 +297,7 @@ func TestImportFault(t *testing.T) {
 		{dir: "cmd/rheo", to: corePath + "/store/storekit", want: "layer command does not import layer kit"},
 		{dir: "cmd/rheo", to: corePath + "/internal/wording"},
 		{dir: "cmd/rheo", to: corePath + "/cmd/rheo/internal/demo"},
-		{dir: "cmd/rheo", to: corePath + "/internal/jsonscan", want: "internal packages are for the root module"},
+		{dir: "cmd/rheo", to: corePath + "/internal/retention", want: "internal packages are for the root module"},
 		{dir: "dashboard", to: corePath + "/store/memstore", want: "layer integration does not import layer store"},
 		{dir: "dashboard", to: corePath + "/jobs"},
 		{dir: "dashboard", to: corePath + "/inbox", want: "layer integration does not import layer integration"},
