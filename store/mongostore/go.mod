@@ -3,7 +3,7 @@ module github.com/rheo-go/rheo/store/mongostore
 go 1.26.0
 
 require (
-	github.com/rheo-go/rheo v0.0.0-20270109231001-a903e886f5c0
+	github.com/rheo-go/rheo v0.0.0-20270110011903-303e20de534f
 	go.mongodb.org/mongo-driver/v2 v2.10.0
 	go.uber.org/goleak v1.3.0
 )
