@@ -114,6 +114,7 @@ func (c *collector) collectBatches(queue <-chan []*lease.Lease) {
 			default:
 				batch.leases = append(batch.leases, leases...)
 				batch.bytes += countBytes(leases)
+				batch.isDue = batch.isDue || endsAtCut(leases)
 			}
 		case <-timer.C:
 			batch.isDue = true
@@ -126,7 +127,12 @@ func (c *collector) collectBatches(queue <-chan []*lease.Lease) {
 // startBatch starts a new batch, which may be empty, and resets the timer.
 func (c *collector) startBatch(first []*lease.Lease, timer *time.Timer) openBatch {
 	timer.Reset(c.chooseWait(first))
-	return openBatch{leases: first, bytes: countBytes(first)}
+	return openBatch{leases: first, bytes: countBytes(first), isDue: endsAtCut(first)}
+}
+
+// endsAtCut reports whether the events that could fill a batch are waiting for these to be settled (tx_order.go).
+func endsAtCut(leases []*lease.Lease) bool {
+	return len(leases) > 0 && leases[len(leases)-1].IsBeforeCut
 }
 
 // chooseWait returns how long a new batch may wait to fill up. The first event's permit shortens the wait, because

@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
-	"sync/atomic"
 
 	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/internal/errkind"
@@ -21,8 +21,8 @@ import (
 //
 //   - A worker waits for the acknowledgements in transit before it starts an event, unless it has seen that the event's
 //     type is handled without a transaction. A group whose handlers are all of one kind thus hardly ever waits.
-//   - A batch handler or a caller of Receive may still have the earlier event itself, so waiting wouldn't help. After
-//     such a refusal, the next fetches keep only the first event of each ordered batch.
+//   - A batch handler or a caller of Receive may still have the earlier event itself, so waiting wouldn't help. If
+//     that event is redelivered, its ordered batch is therefore cut off behind it, so that the refusal can't repeat.
 
 // errEarly is the result of a refused AckTx. It is a release, so that the rest of a batch keeps its attempts too.
 var errEarly = &OutcomeError{Kind: store.Release, Cause: fmt.Errorf(
@@ -31,28 +31,37 @@ var errEarly = &OutcomeError{Kind: store.Release, Cause: fmt.Errorf(
 const (
 	// maxKnownTypes bounds the memory for handlerKinds. Workers don't wait before events of any further types.
 	maxKnownTypes = 1000
-	// separatedFetches is long enough for a program that keeps mixing to lose little work to refusals.
-	separatedFetches = 100
+	// A run that has seen this many types and no transaction expects none from the other types either.
+	manyOrdinaryTypes = 16
+	// maxBlockers bounds the memory for events that have blocked a transaction.
+	maxBlockers = 10 * store.MaxBatch
 )
 
 // txOrder is a run's state for these rules. It is safe for concurrent use.
 type txOrder struct {
-	kinds      handlerKinds
-	toSeparate atomic.Int64 // how many more fetches keep only the first event of each batch, if positive
-	logOnce    sync.Once
+	kinds    handlerKinds
+	blockers blockers
+	logOnce  sync.Once
 }
 
 // handlerKinds remembers which event types are acknowledged in transactions.
 type handlerKinds struct {
 	mu     sync.RWMutex
 	usesTx map[string]bool // by type; false if a handler has succeeded, and none has called AckTx
+	hasTx  bool            // some type uses a transaction
 }
 
 func (k *handlerKinds) mayUseTx(eventType string) bool {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
 	usesTx, isKnown := k.usesTx[eventType]
-	return usesTx || !isKnown && len(k.usesTx) < maxKnownTypes
+	switch {
+	case isKnown:
+		return usesTx
+	case k.hasTx:
+		return len(k.usesTx) < maxKnownTypes
+	}
+	return len(k.usesTx) < manyOrdinaryTypes
 }
 
 // note records how an event was acknowledged. A type that has used a transaction once keeps that mark.
@@ -69,7 +78,8 @@ func (k *handlerKinds) note(eventType string, usesTx bool) {
 	if k.usesTx == nil {
 		k.usesTx = make(map[string]bool)
 	}
-	k.usesTx[eventType] = k.usesTx[eventType] || usesTx
+	k.usesTx[strings.Clone(eventType)] = k.usesTx[eventType] || usesTx // the string may be part of a large reply
+	k.hasTx = k.hasTx || usesTx
 }
 
 // noteResults learns the types that succeed without a transaction. CheckTurn has already marked the others.
@@ -112,6 +122,7 @@ func CheckTurn(ctx context.Context, leases []*lease.Lease, isInbox bool) (unconf
 		l.SetEarly(false)
 		RunOf(l).txOrder.kinds.note(l.Event.Type, true)
 	}
+	var unfinished []*lease.Lease
 	for _, l := range leases {
 		earlier := l.FindUnfinishedEarlier(together)
 		switch {
@@ -119,37 +130,69 @@ func CheckTurn(ctx context.Context, leases []*lease.Lease, isInbox bool) (unconf
 		case isInbox && earlier.IsAddedToInbox():
 			unconfirmed = append(unconfirmed, earlier)
 		default:
-			return nil, RefuseEarly(ctx, leases, earlier)
+			unfinished = append(unfinished, earlier)
 		}
+	}
+	if len(unfinished) > 0 {
+		return nil, RefuseEarly(ctx, leases, unfinished...)
 	}
 	return unconfirmed, nil
 }
 
-// RefuseEarly returns the error for a transaction that would acknowledge the leases ahead of earlier.
-func RefuseEarly(ctx context.Context, leases []*lease.Lease, earlier *lease.Lease) error {
+// RefuseEarly returns the error for a transaction that would acknowledge the leases ahead of the earlier ones.
+func RefuseEarly(ctx context.Context, leases []*lease.Lease, earlier ...*lease.Lease) error {
 	for _, l := range leases {
 		l.SetEarly(true)
 	}
-	if earlier.IsDecided() {
-		return errEarly
+	for _, l := range earlier {
+		if l.IsDecided() {
+			continue
+		}
+		r := RunOf(l)
+		r.txOrder.blockers.add(l.Place())
+		r.txOrder.logOnce.Do(func() {
+			r.report.logger.InfoContext(ctx, "a transaction tried to acknowledge an event before an earlier one of its key or partition, "+
+				"so the event is delivered again; to avoid that, acknowledge events in order, or all in one transaction")
+		})
 	}
-	r := RunOf(earlier)
-	r.txOrder.toSeparate.Store(separatedFetches)
-	r.txOrder.logOnce.Do(func() {
-		r.report.logger.InfoContext(ctx, "a transaction tried to acknowledge an event before an earlier one of its key or partition, "+
-			"so such events are delivered one at a time for a while; acknowledge them in order, or all in one transaction")
-	})
 	return errEarly
 }
 
-// separateEvents releases all but the first event of each batch, if a recent refusal calls for that.
-func (r *Run) separateEvents(batches [][]*lease.Lease) {
-	if r.txOrder.toSeparate.Load() <= 0 {
-		return
+// blockers remembers the events that were still with their handler or caller when they made AckTx fail.
+type blockers struct {
+	mu     sync.Mutex
+	places map[store.Place]bool
+}
+
+func (b *blockers) add(place store.Place) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.places == nil || len(b.places) >= maxBlockers {
+		b.places = make(map[store.Place]bool)
 	}
-	r.txOrder.toSeparate.Add(-1)
+	b.places[place] = true
+}
+
+// findFirst returns the index of the batch's first blocker, or -1. The event stays a blocker, because another key's
+// refusal may release it once more.
+func (b *blockers) findFirst(batch []*lease.Lease) int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.places) == 0 {
+		return -1
+	}
+	return slices.IndexFunc(batch, func(l *lease.Lease) bool { return b.places[l.Place()] })
+}
+
+// cutBehindBlockers releases the events behind one that has blocked a transaction before.
+func (r *Run) cutBehindBlockers(batches [][]*lease.Lease) {
 	for i, batch := range batches {
-		r.leases.ReleaseUnstarted(batch[1:])
-		batches[i] = slices.Clip(batch[:1])
+		last := r.txOrder.blockers.findFirst(batch)
+		if last < 0 {
+			continue
+		}
+		batch[last].IsBeforeCut = true
+		r.leases.ReleaseUnstarted(batch[last+1:])
+		batches[i] = slices.Clip(batch[:last+1])
 	}
 }

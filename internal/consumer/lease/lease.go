@@ -29,6 +29,8 @@ type Lease struct {
 
 	// Permit is set when the limiter admits the event, before any handler can get it. It is nil without limits.
 	Permit *Permit
+	// IsBeforeCut is set by then too, if the events behind this one were released to wait until it is settled.
+	IsBeforeCut bool
 
 	// These are also set before the lease is shared with other goroutines.
 	owner   Owner

@@ -1,19 +1,19 @@
 package consumertest
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
 	"github.com/rheo-go/rheo/internal/tests/tier"
-	"github.com/rheo-go/rheo/store"
 )
 
 // mixedProgram handles some events in transactions, and the others with ordinary acknowledgements. At each commit, it
@@ -170,6 +170,7 @@ func TestNoTransactionCommitsAhead(t *testing.T) {
 				config.MaxAttempts = 10
 			}
 			t.Run(fmt.Sprint(way, "/", round), func(t *testing.T) {
+				t.Parallel()
 				withConfig(t, 1, config, func(b *testbed) {
 					p := newMixedProgram(b, random, config.Ordering, random.IntN(2) == 0)
 					p.hasInbox = round%2 == 0
@@ -236,26 +237,56 @@ func TestHandlersOfOneKindDontWait(t *testing.T) {
 	}
 }
 
-func TestEventsComeTogetherAgainAfterARefusal(t *testing.T) {
+func TestManyOrdinaryTypesShareTheirAcknowledgements(t *testing.T) {
 	t.Parallel()
 	withConfig(t, 1, rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(b *testbed) {
-		b.appendWithKey("a", numbered("e", 200)...)
-		receiver := rheo.NewReceiver(b.group, nil)
-		defer receiver.Close()
-		batch, err := receiver.Receive(b.t.Context(), 10)
-		b.must(err)
-		refusal := rheo.AckTx(b.t.Context(), &fakeTx{}, batch[1])
-		if !errors.Is(refusal, rheo.ErrStaleLease) || !errors.Is(refusal, store.ErrEarlierOpen) {
-			b.t.Fatalf("AckTx returns %v", refusal)
+		b.appendEach("e", 500, func(i int) rheo.Event { return rheo.Event{Key: "a", Type: fmt.Sprint("type", i)} })
+		b.store.Inject(faultstore.Delay(time.Millisecond), faultstore.Settle)
+		run := b.start(newCalls().of(nil), nil)
+		b.waitUntilFinished()
+		run.stop()
+		if calls := b.store.Count(faultstore.Settle); calls > 50 {
+			b.t.Errorf("%d calls for 500 acknowledgements", calls)
 		}
-		b.must(receiver.Settle(b.t.Context(), refusal, batch[0]))
-		var sizes []int
-		for b.lag() > 0 {
-			batch, err = receiver.Receive(b.t.Context(), 10)
-			b.must(err)
-			b.must(receiver.Settle(b.t.Context(), nil, batch...))
-			sizes = append(sizes, len(batch))
-		}
-		expectEqual(b.t, "sizes of the batches", slices.Compact(sizes), []int{1, 10})
 	})
+}
+
+// A batch handler rejects one event, and acknowledges the others in one transaction or in one each.
+func TestRejectionInBatchCostsLittle(t *testing.T) {
+	t.Parallel()
+	commit := func(ctx context.Context, batch ...*rheo.Delivery) error {
+		tx := &fakeTx{}
+		if err := rheo.AckTx(ctx, tx, batch...); err != nil {
+			return err
+		}
+		return tx.commit()
+	}
+	for _, sharesTx := range []bool{true, false} {
+		withConfig(t, 1, rheo.GroupConfig{Ordering: rheo.OrderingPartition, MaxAttempts: 1}, func(b *testbed) {
+			b.append(numbered("e", 1042)...)
+			var delivered atomic.Int64
+			run := b.startBatches(func(ctx context.Context, batch []*rheo.Delivery) error {
+				delivered.Add(int64(len(batch)))
+				results := make(rheo.BatchErrors, len(batch))
+				var valid []*rheo.Delivery
+				for i, d := range batch {
+					switch {
+					case d.ID == "e42":
+						results[i] = rheo.Reject(errHandler)
+					case sharesTx:
+						valid = append(valid, d)
+					default:
+						results[i] = commit(ctx, d)
+					}
+				}
+				return cmp.Or(commit(ctx, valid...), error(results))
+			}, &rheo.ConsumerOptions{BatchSize: 100, BatchWait: time.Minute})
+			b.pass(time.Minute + 10*time.Second) // the last batch may have to wait
+			b.expectLag(0)
+			run.stop()
+			if n := delivered.Load(); n > 1042+100 || len(b.deadLetters()) != 1 {
+				b.t.Errorf("%d deliveries, and the dead letters %v", n, b.deadLetters())
+			}
+		})
+	}
 }
