@@ -122,19 +122,24 @@ func (t *table) readAhead(n int) {
 	}
 }
 
-// checkText rejects a row that was read in the wrong encoding. UTF-16 accepts almost any bytes, but turns the
-// separators and line breaks of another encoding or byte order into other characters. The whole file would then pass
-// for the header of an empty table.
+// checkText rejects a row that was read in the wrong encoding.
 func (t *table) checkText(r row) error {
-	isWholeFile := len(r.cells) == 1 && t.rows.text.line == 1
-	isBeyondASCII := func(c rune) bool { return c >= utf8.RuneSelf }
+	isWholeFile := t.rows.text.line == 1
 	switch {
 	case slices.ContainsFunc(r.cells, func(cell string) bool { return !utf8.ValidString(cell) }):
 		return invalidTextError("this CSV")
-	case isWholeFile && strings.ContainsFunc(r.cells[0], isBeyondASCII):
-		return errors.New("this CSV has neither a separator nor a line break; check --encoding, which for UTF-16 is either utf-16le or utf-16be")
+	case isWholeFile && slices.ContainsFunc(r.cells, t.hasMisreadLineBreak):
+		return errors.New("this CSV has no line break in its encoding; check --encoding, which for UTF-16 is either utf-16le or utf-16be")
 	}
 	return nil
+}
+
+// hasMisreadLineBreak exists because UTF-16 accepts almost any bytes, but turns the line breaks of another byte order or
+// encoding into other characters. The whole file would then pass for the header of an empty table.
+func (t *table) hasMisreadLineBreak(cell string) bool {
+	const swappedLineBreaks = "\u0a00\u0d00"
+	hasLineFeedByte := func(c rune) bool { return c>>8 == '\n' || c&0xff == '\n' }
+	return strings.ContainsAny(cell, swappedLineBreaks) || isUTF16(t.reader.options.Encoding) && strings.ContainsFunc(cell, hasLineFeedByte)
 }
 
 var totalsWord = regexp.MustCompile(`(?i)^(grand total|totals?|totale|totaal|sum|summe|suma|gesamt|gesamtergebnis|итого|合計|合计|합계):?$`)

@@ -29,6 +29,15 @@ func CheckEncoding(name string) error {
 	return nil
 }
 
+func isUTF16(encoding string) bool {
+	known, err := htmlindex.Get(encoding)
+	if err != nil {
+		return false
+	}
+	name, _ := htmlindex.Name(known)
+	return name == "utf-16le" || name == "utf-16be"
+}
+
 // otherFiles maps the magic bytes of unsupported file types to an explanation.
 var otherFiles = map[string]string{
 	"PK\x03\x04":       "a ZIP file or a workbook; unpack it, or save the sheet as CSV",
