@@ -205,17 +205,19 @@ func TestLargeRedriveNoticesAnotherRedrive(t *testing.T) {
 }
 
 func TestDrainWaitsForARedrivesLock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		f := newPriceFeed(t, nil)
-		_, err := f.group.Stream().Append(t.Context(), rheo.Event{Key: "tea"})
-		f.check(err)
-		_, err = f.memory.LockPartition(t.Context(), store.LockRequest{Stream: "prices", Group: "table", Token: 1, Duration: 100 * time.Millisecond})
-		f.check(err)
-		result, err := rheo.NewConsumer(f.group, func(context.Context, *rheo.Delivery) error { return nil }, nil).Drain(t.Context())
-		if result.Finished != 1 || err != nil {
-			t.Errorf("Drain has returned %+v, %v", result, err)
-		}
-	})
+	for _, duration := range []time.Duration{100 * time.Millisecond, 3 * time.Second, 24 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newPriceFeed(t, nil)
+			_, err := f.group.Stream().Append(t.Context(), rheo.Event{Key: "tea"})
+			f.check(err)
+			_, err = f.memory.LockPartition(t.Context(), store.LockRequest{Stream: "prices", Group: "table", Token: 1, Duration: duration})
+			f.check(err)
+			result, err := rheo.NewConsumer(f.group, func(context.Context, *rheo.Delivery) error { return nil }, nil).Drain(t.Context())
+			if result.Finished != 1 || err != nil {
+				t.Errorf("behind a lock of %v, Drain has returned %+v, %v", duration, result, err)
+			}
+		})
+	}
 }
 
 // In a long log, an erasure by key looks for earlier erasures only after the first dead letter.

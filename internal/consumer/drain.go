@@ -26,9 +26,9 @@ import (
 //   - The handlers have been idle for DrainWait under a rate limit, 7 seconds during an incident, or 3 seconds
 //     otherwise.
 //
-// A throttle may postpone these rules or end the drain early (drain_throttle.go), and a refused connection postpones
-// them too (drain_refusal.go). Before ending, the drain retries the events that overran an earlier deadline
-// (drain_deadline.go). No rule applies while the run can't tell what is due (isDisturbed).
+// A throttle may postpone these rules or end the drain early (drain_throttle.go). A redrive's lock (noteFetch) and a
+// refused connection (drain_refusal.go) postpone them too. Before ending, the drain retries the events that overran an
+// earlier deadline (drain_deadline.go). No rule applies while the run can't tell what is due (isDisturbed).
 
 const (
 	// drainIdleTime is how long the handlers may be idle without a limit to explain it. It is also how often the drain
@@ -205,13 +205,16 @@ func (d *Drain) noteFetch(leases []lease.Lease, report *store.FetchReport) {
 	if d == nil {
 		return
 	}
-	// More events may follow skipped or dead ones, or be in a partition that a redrive has locked for a moment.
-	d.isEmpty = len(leases) == 0 && report.Skipped == 0 && len(report.Dead) == 0 && !report.IsLocked
+	// More events may follow skipped or dead ones.
+	d.isEmpty = len(leases) == 0 && report.Skipped == 0 && len(report.Dead) == 0
 	d.mustPoll = true
 	ordering := d.owner.groupConfig().Ordering
 	isBehind := make(map[orderedQueue]bool) // queues that are blocked by an event that was already tried
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if report.IsLocked { // a redrive's lock is awaited like a short throttle, because it expires even if its holder has died
+		d.throttles.await(time.Now())
+	}
 	for i := range leases {
 		l := &leases[i]
 		queue, isOrdered := findQueue(l, ordering)
