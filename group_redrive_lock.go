@@ -12,7 +12,7 @@ import (
 )
 
 // If a consumer fetched a key's next event between a redrive's last check and its repair, the dead letter would be handled
-// after that event. The redrive therefore locks the partition against fetches for those few round trips:
+// after that event. The redrive therefore locks the partition against fetches during those two steps:
 //
 //	scan the log │ lock │ check what has happened since │ repair │ release
 //
