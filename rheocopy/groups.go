@@ -10,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/changes"
+	"github.com/rheo-go/rheo/internal/wrapped"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -82,10 +83,22 @@ func (g *groupCopier) copyGroup(ctx context.Context) error {
 	if err := to.EnsureGroup(changes.WithRole(ctx, g.group.FilterSetBy), stream, name, config, start); err != nil {
 		return err
 	}
+	if err := g.copyInboxNote(ctx); err != nil {
+		return err
+	}
 	if err := g.copyLimits(ctx); err != nil || g.group.Paused == "" {
 		return err
 	}
 	return to.PauseGroup(ctx, stream, name, g.group.Paused, g.group.PausedUntil)
+}
+
+// copyInboxNote lets a redrive in the target give the advice that a group with an inbox needs.
+func (g *groupCopier) copyInboxNote(ctx context.Context) error {
+	keeper, ok := wrapped.As[store.HistoryKeeper](g.to.store)
+	if !ok || !g.group.History.UsesInbox {
+		return nil
+	}
+	return keeper.ChangeHistory(ctx, g.to.name, g.group.Name, store.HistoryChange{UsesInbox: true})
 }
 
 // findPosition returns the start position for the target group, such that the source group has received none of the

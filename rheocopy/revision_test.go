@@ -6,6 +6,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/rheocopy"
+	"github.com/rheo-go/rheo/store"
 )
 
 // The copy has the revisions, and also what an operator has changed between two runs.
@@ -36,6 +37,22 @@ func TestCopyHasStrictOrder(t *testing.T) {
 	must(rheocopy.Copy(ctx, from, to, "s", nil))
 	if got := must(to.stream.Group("g").Info(ctx)).Config; !got.StrictOrder || got.MaxAttempts != -1 {
 		t.Errorf("the group has %+v", got)
+	}
+}
+
+// Otherwise a redrive in the copy would recommend a replay that the inbox skips.
+func TestCopyKnowsThatAGroupUsesAnInbox(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	from, to := newSource(t, rheo.StreamConfig{}), newWorld()
+	must(from.stream.EnsureGroup(ctx, "inbox", nil))
+	must(from.stream.EnsureGroup(ctx, "plain", nil))
+	check(from.ChangeHistory(ctx, "s", "inbox", store.HistoryChange{UsesInbox: true}))
+	must(rheocopy.Copy(ctx, from, to, "s", nil))
+	for name, want := range map[string]bool{"inbox": true, "plain": false} {
+		if got := must(to.stream.Group(name).Info(ctx)).History.UsesInbox; got != want {
+			t.Errorf("UsesInbox of the group %s is %v", name, got)
+		}
 	}
 }
 
