@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/reasons"
 	"github.com/rheo-go/rheo/internal/redriveplan"
 	"github.com/rheo-go/rheo/internal/rheohook"
 )
@@ -41,8 +42,10 @@ func isOrdered(c *rheo.GroupConfig) bool {
 
 // findEarliest returns the dead letter to try first in an ordered group, where a later one would overtake the others.
 func findEarliest(letters []failure) position {
-	return slices.MinFunc(letters, func(a, b failure) int { return cmp.Compare(a.Sequence, b.Sequence) }).position
+	return slices.MinFunc(letters, compareSequences).position
 }
+
+func compareSequences(a, b failure) int { return cmp.Compare(a.Sequence, b.Sequence) }
 
 // formatTrialURL returns the URL that redrives one dead letter of the selection, preferably the given one.
 func formatTrialURL(s selection, at position) string {
@@ -51,25 +54,24 @@ func formatTrialURL(s selection, at position) string {
 	return redrive + "?" + q.Encode()
 }
 
-// prepareRedrive looks at the order before a redrive's ticket is redeemed, and returns true if it has answered the request.
-// It replaces a trial's dead letter with one that isn't overtaken, and it sends the user to the confirmation if a button
-// without one would overtake other dead letters.
+// prepareRedrive runs before a redrive's ticket is redeemed, and returns true if it has answered the request. It settles on
+// a trial's dead letter, and it sends the user to the confirmation if a button without one would overtake other dead letters.
 func (v *view) prepareRedrive(ctx context.Context, w http.ResponseWriter, r *http.Request, s *selection) (isAnswered bool, err error) {
-	isTrial := v.Query.Has(trialField) && r.Form.Get(outOfOrderField) != "yes"
+	isTrial := v.Query.Has(trialField)
 	isConfirmed := r.Form.Has(outOfOrderField)
 	if isConfirmed && !isTrial {
 		return false, nil
 	}
 	group := v.group(s.groupID)
 	g, err := group.Info(ctx)
-	if err != nil || !isOrdered(&g.Config) || r.Form.Get(groupField) != identifyGroup(&g) {
+	if err != nil || r.Form.Get(groupField) != identifyGroup(&g) {
 		return false, nil //nolint:nilerr // perform reports what is wrong with the group
 	}
 	v.reads.forget()
 	if isTrial {
 		isAnswered, err = v.chooseTrial(ctx, w, r, &g, s)
 	}
-	if err != nil || isAnswered || isConfirmed {
+	if err != nil || isAnswered || isConfirmed || !isOrdered(&g.Config) {
 		return isAnswered, err
 	}
 	found, err := v.choose(ctx, actions[redrive], &g, s)
@@ -87,9 +89,14 @@ func (v *view) prepareRedrive(ctx context.Context, w http.ResponseWriter, r *htt
 	return true, nil
 }
 
-// chooseTrial narrows s and the form to a dead letter that can be redriven in order. If there is none, it answers with the
-// reason, and the button stays valid because nothing has changed.
+// chooseTrial narrows s and the form to a dead letter that can be redriven, preferably one that no pause holds back. If all
+// have been overtaken, it answers with the reason, and the button stays valid because nothing has changed.
 func (v *view) chooseTrial(ctx context.Context, w http.ResponseWriter, r *http.Request, g *rheo.GroupInfo, s *selection) (isAnswered bool, err error) {
+	keepsOrder := isOrdered(&g.Config) && r.Form.Get(outOfOrderField) != "yes"
+	pauses := v.readPauses(ctx, g)
+	if !keepsOrder && len(pauses.Keys) == 0 { // the button's own dead letter will do
+		return false, nil
+	}
 	all := *s
 	all.Events = nil
 	found, err := v.choose(ctx, actions[redrive], g, &all)
@@ -97,7 +104,17 @@ func (v *view) chooseTrial(ctx context.Context, w http.ResponseWriter, r *http.R
 		return false, err
 	}
 	group := v.group(s.groupID)
-	trial, err := rheohook.Funcs.FindTrial(group, ctx, asDeadLetters(found.failures)...)
+	unpaused := dropPaused(found.failures, pauses, g.Config.Ordering)
+	var trial position
+	switch {
+	case keepsOrder:
+		trial, err = findTrialInOrder(ctx, group, unpaused)
+		if trial.Sequence == 0 && len(unpaused) < len(found.failures) {
+			trial, err = findTrialInOrder(ctx, group, found.failures)
+		}
+	case len(unpaused) > 0:
+		trial = findEarliest(unpaused)
+	}
 	plan := redriveplan.New(ctx, group, err)
 	if plan != nil {
 		v.serveOvertaken(w, r, &all, &outcome{group: g, counted: len(plan.Left)}, plan)
@@ -106,9 +123,33 @@ func (v *view) chooseTrial(ctx context.Context, w http.ResponseWriter, r *http.R
 	if err != nil || trial.Sequence == 0 {
 		return false, err
 	}
-	*s = s.only(position{trial.Partition, trial.Sequence})
+	*s = s.only(trial)
 	r.Form.Set(countedField, encodePositions(s.Events))
 	return false, nil
+}
+
+func findTrialInOrder(ctx context.Context, group *rheo.Group, letters []failure) (position, error) {
+	trial, err := rheohook.Funcs.FindTrial(group, ctx, asDeadLetters(letters)...)
+	return position{trial.Partition, trial.Sequence}, err
+}
+
+// dropPaused returns the dead letters whose key is neither paused nor throttled. In an ordered partition, it also leaves out
+// those that follow a paused key's dead letter, because they would overtake it.
+func dropPaused(letters []failure, pauses reasons.Pauses, ordering rheo.Ordering) (unpaused []failure) {
+	isPaused := make(map[string]bool)
+	for _, limit := range pauses.Keys {
+		isPaused[limit.Key] = true
+	}
+	isBlocked := make(map[int]bool) // by partition
+	for _, letter := range slices.SortedFunc(slices.Values(letters), compareSequences) {
+		switch {
+		case isPaused[letter.Key]:
+			isBlocked[letter.Partition] = ordering == rheo.OrderingPartition
+		case !isBlocked[letter.Partition]:
+			unpaused = append(unpaused, letter)
+		}
+	}
+	return unpaused
 }
 
 // describeStranded returns a warning if a redrive of the chosen dead letters would overtake others. It gives up after a

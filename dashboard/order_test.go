@@ -7,11 +7,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/reasons"
 )
 
 // rejectPrices creates an ordered and an unordered group. In both, events 2 to 5 and 7 are dead letters, and event 6 has
@@ -82,8 +84,10 @@ func TestPagesOfOrderedGroup(t *testing.T) {
 }
 
 // findTrialURL returns the URL of a list's button "Try one first", which contains the whole form.
-func (b *testbed) findTrialURL() string {
-	before, _, _ := strings.Cut(b.see("letters?stream=prices&group=index", "Try one first"), "Try one first")
+func (b *testbed) findTrialURL() string { return b.findTrialURLOf("index") }
+
+func (b *testbed) findTrialURLOf(group string) string {
+	before, _, _ := strings.Cut(b.see("letters?stream=prices&group="+group, "Try one first"), "Try one first")
 	url, _, _ := strings.Cut(before[strings.LastIndex(before, "redrive?"):], `"`)
 	return html.UnescapeString(url)
 }
@@ -159,4 +163,42 @@ func TestRedriveMentionsAPausedKey(t *testing.T) {
 		dialog := b.see("confirm?action=redrive&all=yes&stream=prices&group=index", note)
 		b.expectBody(b.submit(dialog, "out-of-order=no"), http.StatusConflict, note)
 	})
+}
+
+func TestTrialAvoidsPausedKeys(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ group, paused, form, want string }{
+		{"index", "b", "", "0-4"},
+		{"index", "b", "out-of-order=yes", "0-2"},
+		{"index", "ab", "out-of-order=yes", "0-4"},
+		{"index", "bcd", "", "0-3"}, // the only other dead letter is overtaken
+		{"mail", "abd", "", "0-4"},
+	} {
+		t.Run(c.group+" "+c.paused+" "+c.form, func(t *testing.T) {
+			withDashboard(t, func(b *testbed) {
+				group := b.rejectPrices().Stream().Group(c.group)
+				for key := range strings.SplitSeq(c.paused, "") {
+					if err := group.PauseKey(b.Context(), key, "unpaid", time.Time{}); err != nil {
+						t.Fatal(err)
+					}
+				}
+				w := b.post(b.findTrialURLOf(c.group), c.form)
+				next := w.Header().Get("Location")
+				if !strings.HasPrefix(next, "try?") || !strings.Contains(next, "event="+c.want+"&") {
+					t.Fatalf("the trial leads to %q:\n%s", next, w.Body)
+				}
+				if c.paused == "bcd" {
+					b.see(next, "The key &#34;b&#34; is paused")
+				}
+			})
+		})
+	}
+}
+
+func TestTrialDoesNotOvertakeAPausedKeyInAnOrderedPartition(t *testing.T) {
+	letters := []failure{{position: position{0, 3}, Key: "b"}, {position: position{0, 2}, Key: "a"}, {position: position{1, 9}, Key: "c"}}
+	got := positionsOf(dropPaused(letters, reasons.Pauses{Keys: []rheo.Limit{{Key: "a"}}}, rheo.OrderingPartition))
+	if !slices.Equal(got, []position{{1, 9}}) {
+		t.Errorf("the candidates are %v", got)
+	}
 }
