@@ -10,7 +10,8 @@ import (
 )
 
 // An empty list looks the same whether no event matches or the search has a mistake, such as a number where the events
-// have text. This file repeats the search with each of package respell's guesses.
+// have text. This file repeats the search with package respell's guesses. Only a stream's page tries them all. The other
+// lists look for stray quotes and spaces, so that they don't repeat a search that is typed correctly.
 
 type hint struct {
 	Things  string // what the list has, such as "dead letters"
@@ -26,11 +27,11 @@ type emptyList struct {
 	urlOf    func(s *search) string
 }
 
-func (l emptyList) explain(ctx context.Context, s *search) (hints []hint) {
+func (l emptyList) explain(ctx context.Context, guesses []guessedSearch) (hints []hint) {
 	const most = 4 // each guess may scan the log
 	ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
 	defer cancel()
-	for _, guess := range takeFirst(s.respell(), most) {
+	for _, guess := range takeFirst(guesses, most) {
 		if l.hasMatch(ctx, &guess.search) {
 			h := hint{Things: l.things, Finding: guess.Finding}
 			if guess.IsReplacement {
@@ -55,7 +56,7 @@ func (v *view) explainNoMatch(ctx context.Context, page *streamPage) []hint {
 		urlOf: func(s *search) string {
 			return (&streamPage{Title: page.Title, Search: *s, Columns: page.Columns}).urlOf(listPlace{})
 		},
-	}.explain(ctx, &page.Search)
+	}.explain(ctx, page.Search.respell(respell.Condition))
 }
 
 func (v *view) explainNoLetters(ctx context.Context, chosen selection) []hint {
@@ -70,7 +71,7 @@ func (v *view) explainNoLetters(ctx context.Context, chosen selection) []hint {
 			corrected.Search = *s
 			return "letters?" + corrected.query().Encode()
 		},
-	}.explain(ctx, &chosen.Search)
+	}.explain(ctx, chosen.Search.respell(respell.Stray))
 }
 
 func (v *view) explainNoJobs(ctx context.Context, chosen *jobSearch) []hint {
@@ -86,7 +87,7 @@ func (v *view) explainNoJobs(ctx context.Context, chosen *jobSearch) []hint {
 			return len(found) > 0
 		},
 		urlOf: func(s *search) string { return correct(s).url("jobs") },
-	}.explain(ctx, &chosen.search)
+	}.explain(ctx, chosen.search.respell(respell.Stray))
 }
 
 func (v *view) explainNoScheduled(ctx context.Context, page *scheduledPage) []hint {
@@ -101,7 +102,7 @@ func (v *view) explainNoScheduled(ctx context.Context, page *scheduledPage) []hi
 			q.Set("name", page.Name)
 			return "scheduled?" + q.Encode()
 		},
-	}.explain(ctx, &page.Search)
+	}.explain(ctx, page.Search.respell(respell.Stray))
 }
 
 func (v *view) explainNoReplay(ctx context.Context, page *replayPage) []hint {
@@ -116,7 +117,7 @@ func (v *view) explainNoReplay(ctx context.Context, page *replayPage) []hint {
 			return len(found) > 0
 		},
 		urlOf: func(s *search) string { return linkReplay(page.Group, s.query(page.Stream)).URL },
-	}.explain(ctx, &page.Search)
+	}.explain(ctx, page.Search.respell(respell.Stray))
 }
 
 // A guessedSearch differs from the user's search in one value.
@@ -125,20 +126,20 @@ type guessedSearch struct {
 	search search
 }
 
-func (s *search) respell() (guesses []guessedSearch) {
-	if guess, ok := respell.Condition(rheo.Condition{Field: "key", Op: "=", Value: s.Key}); ok && s.Key != "" {
+func (s *search) respell(guessAt func(rheo.Condition) (respell.Guess, bool)) (guesses []guessedSearch) {
+	if guess, ok := guessAt(rheo.Condition{Field: "key", Op: "=", Value: s.Key}); ok && s.Key != "" {
 		other := *s
 		other.Key, _ = guess.Value.(string)
 		guesses = append(guesses, guessedSearch{guess, other})
 	}
-	if guess, ok := respell.Condition(rheo.Condition{Field: "type", Op: "=", Value: s.Type}); ok {
+	if guess, ok := guessAt(rheo.Condition{Field: "type", Op: "=", Value: s.Type}); ok {
 		other := *s
 		other.Type, _ = guess.Value.(string)
 		guesses = append(guesses, guessedSearch{guess, other})
 	}
 	for i := range s.Conditions {
 		parsed, _, _ := s.Conditions[i].parse() // the search is valid
-		guess, ok := respell.Condition(parsed)
+		guess, ok := guessAt(parsed)
 		if !ok {
 			continue
 		}

@@ -35,3 +35,29 @@ func TestEveryListHintsAtStraySpace(t *testing.T) {
 		}
 	})
 }
+
+func TestCorrectSearchIsNotRepeated(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		b.consume(b.createBilling(1, nil, "ann"), rejectAll)
+		countCalls := func(search string) int64 {
+			before := b.store.calls.Load()
+			b.see("replay?" + ofBilling + "&" + search)
+			return b.store.calls.Load() - before
+		}
+		countCalls("type=warm-up")
+		once := countCalls("type=refund") // for which there is nothing to guess
+		for _, search := range []string{"key=eve", "field=payload.id&op==&value=42"} {
+			if calls := countCalls(search); calls > once {
+				t.Errorf("%s makes %d calls, and a single search %d", search, calls, once)
+			}
+		}
+	})
+}
+
+func TestSearchKeepsALoneSurrogateAsTyped(t *testing.T) {
+	for word, want := range map[string]string{`"a\ud83d"`: `"a\ud83d"`, `"\ud83d\ude00"`: "😀", `"\ufffd"`: "\ufffd"} {
+		if got := parseWord(word, false); got != want {
+			t.Errorf("%s is parsed as %q, want %q", word, got, want)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/jsonscan"
 	"github.com/rheo-go/rheo/internal/times"
 )
 
@@ -222,7 +223,8 @@ func parseWord(word string, isText bool) any {
 	d := json.NewDecoder(strings.NewReader(word))
 	d.UseNumber()
 	var value any
-	if !json.Valid([]byte(word)) || d.Decode(&value) != nil {
+	// The decoder would replace a lone surrogate with U+FFFD, and the search would find other events.
+	if !json.Valid([]byte(word)) || jsonscan.ValidateText([]byte(word)) != nil || d.Decode(&value) != nil {
 		return word
 	}
 	switch value.(type) {

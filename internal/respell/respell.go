@@ -54,15 +54,30 @@ func Condition(c rheo.Condition) (guess Guess, ok bool) {
 	return guess, ok
 }
 
+// Stray is like [Condition], but guesses only if the value has stray quotes or spaces. Trying a guess repeats the search,
+// and this way a search that is typed correctly costs nothing extra.
+func Stray(c rheo.Condition) (guess Guess, ok bool) {
+	text, _ := c.Value.(string)
+	if _, hasStray := trimStray(text); !hasStray {
+		return guess, false
+	}
+	return Condition(c)
+}
+
+func trimStray(text string) (bare string, hasStray bool) {
+	bare = strings.Trim(text, "\"'`“”„‘’«» \t\u00a0")
+	return bare, bare != text && bare != ""
+}
+
 func isInPayload(c *rheo.Condition) bool { return strings.HasPrefix(c.Field, "payload") }
 
 // respellValue strips stray quotes and spaces from a string. Otherwise it adds a space to a key, since that is hard to
 // see in the stored one, or converts a payload's value between a number and a string.
 func respellValue(c *rheo.Condition, value any) any {
 	text, isText := value.(string)
-	bare := strings.Trim(text, "\"'`“”„‘’«» \t\u00a0")
+	bare, hasStray := trimStray(text)
 	switch {
-	case bare != text && bare != "":
+	case hasStray:
 		return bare
 	case c.Field == "key" && (c.Op == "=" || c.Op == "in"):
 		return text + " "

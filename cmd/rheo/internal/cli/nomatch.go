@@ -73,7 +73,7 @@ func listEqualities(filter *rheo.Filter) (conditions []rheo.Condition) {
 // dead letters. It asks find for what the corrected flag selects by itself, and ignores errors.
 func noteRespelled[T any](a *app, thing string, filter rheo.Filter, find func(rheo.Filter) iter.Seq2[T, error]) {
 	for _, c := range listEqualities(&filter) {
-		guess, ok := respell.Condition(c)
+		guess, ok := respell.Stray(c)
 		if !ok {
 			continue
 		}
