@@ -178,7 +178,7 @@ func (v *view) serveOvertaken(w http.ResponseWriter, r *http.Request, s *selecti
 	}
 	for _, step := range plan.Steps {
 		command := step.SQL
-		if command == "" {
+		if step.Command != "" {
 			command = v.Command(step.Command, step.Arguments, step.Flags...)
 		}
 		data.Steps = append(data.Steps, replayStep{step.Purpose, command})

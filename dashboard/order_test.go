@@ -47,6 +47,7 @@ func TestRedriveLeavesOvertakenLetters(t *testing.T) {
 				}
 				for _, want := range []string{
 					"4 events will be delivered again", "1 dead letter was not redriven", "rheo replay prices index --key a --where",
+					"in docs/guides/inbox.md instead, because the inbox would skip the later events.",
 					`action="redrive?all=yes&amp;group=index&amp;stream=prices&amp;until=`, `name="out-of-order" value="yes">Redrive 1 event out of order`,
 				} {
 					if !strings.Contains(w.Body.String(), want) {

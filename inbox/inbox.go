@@ -16,10 +16,10 @@
 // The inbox also treats replayed events as duplicates. If you want them to take effect again, delete their records
 // before the replay:
 //
-//	DELETE FROM rheo_inbox WHERE stream = 'orders' AND consumer_group = 'billing'
+//	DELETE FROM rheo_inbox WHERE stream = 'orders' AND consumer_group = 'billing' AND event_id IN ('a', 'b')
 //
-// Add a condition on event_id or handled_at to select particular events. Deleting a record has no effect unless its
-// event is redelivered.
+// Keep the records of other events, because one that was committed just before a crash is still to be redelivered.
+// docs/guides/inbox.md has the steps.
 package inbox
 
 // # Changing the source

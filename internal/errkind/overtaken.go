@@ -59,10 +59,11 @@ func (e *OvertakenError) nameCause() string {
 func (e *OvertakenError) Error() string {
 	replay := "use Group.Replay on each such " + e.Unit
 	if e.UsesInbox {
-		replay = "pause the group, wait until nothing is in flight, delete its rows from the table rheo_inbox, " + replay + " and resume"
+		replay = "pause the group, wait until nothing is in flight, delete the rows of the events to be replayed from the table rheo_inbox, " + replay + " and resume"
 	}
 	return fmt.Sprintf("%v: %s; to keep the order, %s, which repeats the later events "+
-		"and is safe only if none of them has been removed; to redrive out of order, use rheo.AllowOutOfOrder",
+		"and is safe only if none of them has been removed; with package inbox, follow the steps in docs/guides/inbox.md; "+
+		"to redrive out of order, use rheo.AllowOutOfOrder",
 		ErrConflict, e.Explain(), replay)
 }
 

@@ -27,9 +27,9 @@ type Plan struct {
 	Steps   []Step
 }
 
-// Step is either a rheo command or a statement for the user's own database.
+// Step is a rheo command, a statement for the user's own database, or only a sentence.
 type Step struct {
-	// Purpose is a sentence that introduces the step, without its colon.
+	// Purpose is a sentence that introduces the step, without its colon or period.
 	Purpose string
 	// Command, such as "group seek", is followed by Arguments and by Flags, which has pairs of a flag and its value.
 	// None of them is quoted.
@@ -37,6 +37,9 @@ type Step struct {
 	Arguments []string
 	Flags     []string
 	SQL       string
+	// RepeatsRedrive is true if the step is another redrive of the dead letters that were left. It has no Command, because
+	// only the caller knows how they were selected.
+	RepeatsRedrive bool
 }
 
 // New returns nil unless err is the error of a redrive that has left overtaken dead letters.
@@ -49,15 +52,21 @@ func New(ctx context.Context, group *rheo.Group, err error) *Plan {
 	// The replay is correct without these reads, so their errors only make the advice less exact.
 	stream, _ := group.Stream().Info(ctx)
 	info, _ := group.Info(ctx)
-	replay := p.planReplay(ctx, group, overtaken, &stream, &info)
-	p.Steps = []Step{replay}
-	if overtaken.UsesInbox {
-		p.Steps = addInboxSteps(replay, group, info.Paused != "")
+	switch {
+	case !overtaken.UsesInbox:
+		replay, _ := p.planReplay(ctx, group, overtaken, &stream, &info)
+		p.Steps = []Step{replay, {Purpose: unknownInbox}}
+	case info.Paused == "":
+		p.Steps = planInboxPause(group)
+	default:
+		replay, replayed := p.planReplay(ctx, group, overtaken, &stream, &info)
+		p.Steps = planInboxReplay(ctx, group, &info, replay, replayed)
 	}
 	return p
 }
 
-func (p *Plan) planReplay(ctx context.Context, group *rheo.Group, overtaken *errkind.OvertakenError, stream *rheo.StreamInfo, info *rheo.GroupInfo) Step {
+// planReplay returns a replay together with its filter, or a seek and nil.
+func (p *Plan) planReplay(ctx context.Context, group *rheo.Group, overtaken *errkind.OvertakenError, stream *rheo.StreamInfo, info *rheo.GroupInfo) (Step, *rheo.Filter) {
 	step := Step{
 		Purpose: "To replay in order, which repeats the later events",
 		Command: "replay", Arguments: []string{group.Stream().Name(), group.Name()},
@@ -71,13 +80,15 @@ func (p *Plan) planReplay(ctx context.Context, group *rheo.Group, overtaken *err
 	}
 	first := slices.MinFunc(p.Left, func(a, b errkind.LeftLetter) int { return cmp.Compare(a.Sequence, b.Sequence) }).Sequence
 	fromFirst := []string{"--where", "sequence >= " + strconv.FormatInt(first, 10)}
+	filter := &rheo.Filter{Where: []rheo.Condition{{Field: "sequence", Op: ">=", Value: first}}}
 	keys := p.listKeys()
 	if overtaken.Unit == string(rheo.OrderingKey) && len(keys) <= fewKeys {
 		for _, key := range keys {
 			step.Flags = append(step.Flags, "--key", key)
 		}
 		step.Flags = append(step.Flags, fromFirst...)
-		return step
+		filter.Keys = keys
+		return step, filter
 	}
 	// A seek is atomic. During a large replay, consumers could handle a new event before the old ones are reopened.
 	// However, only a replay reaches the dead letters that have been trimmed from the log.
@@ -88,33 +99,14 @@ func (p *Plan) planReplay(ctx context.Context, group *rheo.Group, overtaken *err
 	} else {
 		step.Command = "group seek"
 		step.Arguments = append(step.Arguments, formatPosition(after))
+		filter = nil
 	}
 	step.Purpose += ", whatever their key"
 	if len(after) > 0 {
 		step.Purpose += " (up to " + wording.Count(countRedelivered(info, after), "event") + " in all)"
 	}
-	return step
+	return step, filter
 }
-
-// addInboxSteps surrounds the replay with the steps that keep an inbox from running the dead letters and skipping the later
-// events. Without the pause, a new event would get its row between the deletion and the replay, and be skipped.
-func addInboxSteps(replay Step, group *rheo.Group, isPaused bool) []Step {
-	const problem = "The group has an inbox, which would skip the later events in a replay. "
-	names := []string{group.Stream().Name(), group.Name()}
-	deletion := Step{
-		Purpose: "Once no event is in flight, delete the group's rows from the inbox with this SQL statement",
-		SQL:     "DELETE FROM rheo_inbox WHERE stream = " + quoteText(names[0]) + " AND consumer_group = " + quoteText(names[1]) + ";",
-	}
-	if isPaused { // that pause is somebody else's to end
-		deletion.Purpose = problem + "Keep it paused until after the replay. " + deletion.Purpose
-		return []Step{deletion, replay}
-	}
-	pause := Step{Purpose: problem + "First pause it", Command: "group pause", Arguments: names, Flags: []string{"--reason", "replay"}}
-	resume := Step{Purpose: "Then resume the group", Command: "group resume", Arguments: names}
-	return []Step{pause, deletion, replay, resume}
-}
-
-func quoteText(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
 
 // DropLeft removes the dead letters that the redrive has left from letters. The plan may be nil.
 func (p *Plan) DropLeft(letters []rheo.DeadLetter) []rheo.DeadLetter {

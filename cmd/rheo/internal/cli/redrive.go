@@ -119,23 +119,30 @@ func (a *app) explainLeft(r *redrive, selected []rheo.Event) error {
 	if r.plan == nil {
 		return nil
 	}
-	var inOrder []string
-	for _, step := range r.plan.Steps {
-		inOrder = append(inOrder, step.Purpose+":\n  "+a.formatStep(&step))
-	}
 	rest := r.filter
 	if len(rest.event.IDs) > 0 { // an ID that is no longer a dead letter would fail the command
 		rest.event.IDs = r.listLeftIDs(selected)
 	}
-	outOfOrder := append([]string{"redrive", quoteWord(a.args[0]), quoteWord(a.args[1])}, rest.formatFlags()...)
-	outOfOrder = append(outOfOrder, "--out-of-order")
+	again := append([]string{"redrive", quoteWord(a.args[0]), quoteWord(a.args[1])}, rest.formatFlags()...)
+	var inOrder []string
+	for _, step := range r.plan.Steps {
+		inOrder = append(inOrder, a.formatStep(&step, again))
+	}
+	outOfOrder := slices.Concat(again, []string{"--out-of-order"})
 	return withAdvice(errors.New(r.plan.Problem), "%s\nIf an old event cannot overwrite newer data:\n  %s",
 		strings.Join(inOrder, "\n"), a.formatCommand(outOfOrder...))
 }
 
-func (a *app) formatStep(step *redriveplan.Step) string {
-	if step.SQL != "" {
-		return step.SQL
+// formatStep takes the words of the command that repeats the redrive.
+func (a *app) formatStep(step *redriveplan.Step, again []string) string {
+	purpose := step.Purpose + ":\n  "
+	switch {
+	case step.SQL != "":
+		return purpose + step.SQL
+	case step.RepeatsRedrive:
+		return purpose + a.formatCommand(again...)
+	case step.Command == "":
+		return step.Purpose + "."
 	}
 	words := []string{step.Command}
 	for _, argument := range step.Arguments {
@@ -144,7 +151,7 @@ func (a *app) formatStep(step *redriveplan.Step) string {
 	for flag := range slices.Chunk(step.Flags, 2) {
 		words = append(words, flag[0], quoteWord(flag[1]))
 	}
-	return a.formatCommand(words...)
+	return purpose + a.formatCommand(words...)
 }
 
 // listLeftIDs relies on both lists being in log order.

@@ -2,14 +2,18 @@ package cli
 
 import (
 	"context"
+	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/inbox"
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
@@ -86,6 +90,7 @@ func TestAdviceToRedeliverInOrder(t *testing.T) {
 			}
 			contains(t, result.stdout, "1 dead letter of stream prices will be delivered")
 			contains(t, result.stderr, fmt.Sprint(c.keys, " dead letters were not redriven"), "same "+c.ordering, "repeats the later events")
+			contains(t, result.stderr, "docs/guides/inbox.md")
 
 			s.ok(append(findWayOn(t, result.stderr, c.command), "--confirm")...)
 			applied := s.ok("consume", "prices", "g", "--drain", "--exec", "echo $RHEO_ID")
@@ -93,6 +98,46 @@ func TestAdviceToRedeliverInOrder(t *testing.T) {
 			contains(t, applied, "last-2")
 			contains(t, s.run("dead-letters", "prices", "g").stderr, "no dead letters")
 		})
+	}
+}
+
+func TestAdviceForAnInbox(t *testing.T) {
+	t.Parallel()
+	s := newSQLite(t)
+	s.appendPrices(2)
+	db, _ := s.openDatabase()
+	must(t, inbox.EnsureTable(t.Context(), db))
+	conn, err := (&app{stores: storeKinds, stderr: io.Discard}).connect(t.Context(), s.store, using)
+	must(t, err)
+	t.Cleanup(func() { must(t, conn.close()) })
+	group, err := rheo.New(conn.store, &rheo.Options{Logger: slog.New(slog.DiscardHandler)}).Stream("prices").EnsureGroup(t.Context(), "g", nil)
+	must(t, err)
+	drain := func(rejected string) (applied string) {
+		_, err := rheo.NewConsumer(group, inbox.HandleSQLTx(db, func(_ context.Context, _ *sql.Tx, d *rheo.Delivery, _ json.RawMessage) error {
+			if d.ID == rejected {
+				return rheo.Reject(errors.New("a bug"))
+			}
+			applied += d.ID + " "
+			return nil
+		}), &rheo.ConsumerOptions{Concurrency: 1}).Drain(t.Context())
+		must(t, err)
+		return applied
+	}
+	drain("k0-2")
+
+	advice := s.run("redrive", "prices", "g", "--id", "k0-2").stderr
+	s.ok(findWayOn(t, advice, "group pause")...)
+	advice = s.run(findWayOn(t, advice, "redrive")...).stderr
+	deletion, err := db.ExecContext(t.Context(), regexp.MustCompile(`DELETE .*;`).FindString(advice))
+	must(t, err)
+	if rows, _ := deletion.RowsAffected(); rows != 1 {
+		t.Errorf("this advice has deleted %d rows:\n%s", rows, advice)
+	}
+	s.ok(append(findWayOn(t, advice, "replay"), "--confirm")...)
+	contains(t, advice, "group resume prices g")
+	s.ok("group", "resume", "prices", "g")
+	if applied := drain(""); applied != "k0-2 k0-3 " {
+		t.Errorf("the replay has applied %s", applied)
 	}
 }
 
