@@ -94,8 +94,8 @@ type GroupConfig struct {
 	// by an operator (see [Options].IsOperator) applies to all programs.
 	//
 	// If a program without a Revision gives an existing group its first filter, a rollback undoes that: when a consumer
-	// whose EnsureGroup named no filter is running, and no process with a filter has run for a minute, the group gets
-	// all events again.
+	// whose EnsureGroup named no filter is running, and no process with a filter is, the group gets all events again
+	// within a minute. To keep the filter for good, deploy it with a higher Revision.
 	Filter Filter `json:"filter,omitzero"`
 	// Revision is a version number that makes [Stream.EnsureGroup] apply these settings only once. Start at 1, and
 	// increase it whenever you change a setting. A call whose revision is not higher than the stored one changes
@@ -366,16 +366,18 @@ func (g *Group) checkOrderIsKept(ctx context.Context, c *GroupConfig) error {
 		return err
 	}
 	isApplied := c.Revision == 0 || c.Revision > info.Config.Revision
-	if !isApplied || !info.HasDefaultOrdering {
-		return nil
-	}
-	start := make([]int64, len(info.Partitions))
-	copy(start, info.History.Start)
-	if slices.Equal(listCursors(&info), start) {
+	if !isApplied || !info.HasDefaultOrdering || !hasProgressed(&info) {
 		return nil
 	}
 	return fmt.Errorf("%w: MaxPerKey would end the order per key in which the group has delivered its events; "+
 		"leave MaxPerKey out to keep handling one event per key at a time, or also set Ordering to OrderingNone", ErrConflict)
+}
+
+// hasProgressed reports whether the group has ever left its start position.
+func hasProgressed(info *GroupInfo) bool {
+	start := make([]int64, len(info.Partitions))
+	copy(start, info.History.Start)
+	return info.History.HadProgress || !slices.Equal(listCursors(info), start)
 }
 
 // followOrderingChange lets the store free the events that were waiting under the default ordering, once EnsureGroup has

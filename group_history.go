@@ -229,7 +229,7 @@ func (g *Group) noteRedriven(ctx context.Context, info *GroupInfo, ranges map[in
 // describeSeek returns the change of the history after a seek of the group that info describes. The events that the seek
 // has passed or reopened matter only while the filter has lost something.
 func describeSeek(info *GroupInfo, after []int64) store.HistoryChange {
-	change := store.HistoryChange{RestartedAfter: after}
+	change := store.HistoryChange{RestartedAfter: after, HadProgress: hasProgressed(info)}
 	if !skipped.HasLoss(parseFilterChanges(info)) || len(info.Partitions) != len(after) {
 		return change
 	}

@@ -35,6 +35,9 @@ type History struct {
 	Erasures map[int]Erasures `json:"erasures,omitempty"`
 	// UsesInbox is true if a handler has recorded an event with package inbox, which skips replayed events.
 	UsesInbox bool `json:"inbox,omitempty"`
+	// HadProgress is true if a seek has moved the group after it had left its start position. Its cursors may then no
+	// longer show that it has delivered events.
+	HadProgress bool `json:"had_progress,omitempty"`
 }
 
 // Erasures divides a partition's erased events into those that are harmless to a group with order per key, and the rest.
@@ -77,8 +80,9 @@ type HistoryChange struct {
 	// Erasures raises the values of the same name. If an entry has a Known, its Reach is the last erased event that the
 	// caller has found up to there, and is ignored if the history already accounts for that event.
 	Erasures map[int]Erasures `json:",omitzero"`
-	// UsesInbox sets the field of the same name, unless it is false.
-	UsesInbox bool `json:",omitzero"`
+	// UsesInbox and HadProgress set the fields of the same names, unless they are false.
+	UsesInbox   bool `json:",omitzero"`
+	HadProgress bool `json:",omitzero"`
 }
 
 // HistoryKeeper is an optional interface for a store that keeps the [History] of each group. Without it, a

@@ -75,6 +75,7 @@ func ChangeHistory(change store.HistoryChange) GroupEdit {
 		setSkips(&h, skips)
 		changes.AddErasures(&h, change.Erasures)
 		h.UsesInbox = h.UsesInbox || change.UsesInbox
+		h.HadProgress = h.HadProgress || change.HadProgress
 		filters := g.editFilters(&change)
 		if !reflect.DeepEqual(filters, changes.ListFilters(&h)) { // the database may have reformatted the JSON
 			h.Filters = encodeFilters(filters)
