@@ -52,7 +52,7 @@ func (g consumedGroup) EndDispute(ctx context.Context) error {
 	case consumer.NoDispute: // another process was quicker
 		return nil
 	case consumer.WantsNoFilter:
-		g.newLogger().InfoContext(ctx, "removing the group's first filter, because this program has none and no other process has used it for a minute")
+		g.newLogger().InfoContext(ctx, "removing the group's first filter, because this program has none and no running process uses it")
 		ctx = changes.WithRole(ctx, changes.Lifter)
 		config.Filter = FilterFor()
 	case consumer.WantsOwnFilter:

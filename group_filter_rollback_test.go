@@ -1,11 +1,14 @@
 package rheo_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"regexp"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -14,6 +17,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/tests/tier"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
@@ -21,6 +25,9 @@ var (
 	unfiltered  = rheo.GroupConfig{}
 	firstFilter = rheo.GroupConfig{Filter: withTypes("a")}
 )
+
+// noticeTime is how long a running consumer may take to notice that the last process with a filter has stopped.
+const noticeTime = 2 * time.Second
 
 func (r *rollout) expectTypes(want ...string) {
 	r.t.Helper()
@@ -80,6 +87,7 @@ func TestRollbackOfFirstFilter(t *testing.T) {
 			time.Sleep(3 * time.Minute)
 			r.expectTypes("a")
 			stop()
+			time.Sleep(noticeTime)
 			r.expectAllTypes()
 		},
 		"a canary that is killed": func(r *rollout) {
@@ -89,7 +97,7 @@ func TestRollbackOfFirstFilter(t *testing.T) {
 			time.Sleep(3 * time.Minute)
 			muted.isMuted.Store(true)
 			stop()
-			time.Sleep(18 * time.Second)
+			time.Sleep(18*time.Second + noticeTime)
 			r.expectAllTypes()
 		},
 		"a canary that never consumes": func(r *rollout) {
@@ -103,11 +111,11 @@ func TestRollbackOfFirstFilter(t *testing.T) {
 				r.t.Errorf("the skipped periods are %+v, %v", periods, err)
 			}
 		},
-		"a deploy that has since added a type and a Revision": func(r *rollout) {
+		"a deploy that has since added a type, and a rollback with a Revision": func(r *rollout) {
 			r.ensure(unfiltered, rheo.Options{})
 			r.startVersion(firstFilter)()
-			r.startVersion(rheo.GroupConfig{Filter: withTypes("a", "c"), Revision: 1})()
-			r.startRoute(unfiltered, "a", "b")
+			r.startVersion(rheo.GroupConfig{Filter: withTypes("a", "c")})()
+			r.startRoute(rheo.GroupConfig{Revision: 1}, "a", "b")
 			r.expectAllTypes()
 		},
 		"a filter that the last release has stored": func(r *rollout) {
@@ -190,6 +198,14 @@ func TestFilterThatStays(t *testing.T) {
 			r.ensure(rheo.GroupConfig{Filter: withTypes("a", "c")}, program)
 		}),
 		"with a Revision": after(func(r *rollout) { r.ensure(revised, program) }),
+		"confirmed with a Revision": after(func(r *rollout) {
+			r.ensure(firstFilter, program)
+			r.ensure(revised, program)
+		}),
+		"widened with a Revision": after(func(r *rollout) {
+			r.ensure(firstFilter, program)
+			r.ensure(rheo.GroupConfig{Filter: withTypes("a", "c"), Revision: 1}, program)
+		}),
 		"with a Revision in the last release": after(func(r *rollout) {
 			r.ensure(revised, program)
 			r.forgetRoles()
@@ -222,6 +238,73 @@ func TestFilterThatStays(t *testing.T) {
 	})
 }
 
+func TestRunWaitsForFirstFilterOncePerHour(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := &rollout{t: t, store: memstore.New(nil)}
+		var log bytes.Buffer
+		options := rheo.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))}
+		stop := r.consume("consumer", r.ensure(unfiltered, options), r.route("a", "b"), nil)
+		crash := func() {
+			r.startVersion(firstFilter)()
+			r.publish("bob", "b") // the running process may only learn of the filter by skipping this
+			time.Sleep(noticeTime + time.Second)
+		}
+		for range 2 {
+			crash()
+			time.Sleep(45 * time.Second)
+			crash()
+			r.publish("ann", "b", "a")
+			r.await(r.group(), 20*time.Second)
+			for range 3 {
+				time.Sleep(45 * time.Second)
+				crash()
+				r.publish("ann", "b", "a")
+				r.await(r.group(), time.Second)
+			}
+			time.Sleep(time.Hour)
+		}
+		stop()
+		ofAnn := slices.DeleteFunc(r.listHandled(), func(e rheo.Event) bool { return e.Key != "ann" })
+		if len(ofAnn) != 16 {
+			t.Errorf("%d of Ann's 16 events were handled", len(ofAnn))
+		}
+		if waits := strings.Count(log.String(), "not fetching for up to a minute"); waits != 2 {
+			t.Errorf("%d waits were logged, want 2", waits)
+		}
+	})
+}
+
+func TestFirstFilterCostsFewReadsOfHeartbeats(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := &countedHeartbeats{Store: memstore.New(nil)}
+		r := &rollout{t: t, store: s}
+		r.ensure(unfiltered, rheo.Options{})
+		r.startVersion(firstFilter)
+		r.startRoute(unfiltered, "a", "b")
+		s.reads.Store(0)
+		for range 200 {
+			r.publish("ann", "a")
+			time.Sleep(100 * time.Millisecond)
+		}
+		if s.reads.Load() > 15 {
+			t.Errorf("%d reads of the heartbeats in 20 seconds", s.reads.Load())
+		}
+	})
+}
+
+// countedHeartbeats counts the reads of the heartbeats, which take no time.
+type countedHeartbeats struct {
+	*memstore.Store
+	reads atomic.Int64
+}
+
+func (s *countedHeartbeats) Heartbeats(ctx context.Context) ([]store.Heartbeat, time.Time, error) {
+	s.reads.Add(1)
+	return s.Store.Heartbeats(ctx)
+}
+
 // In any series of starts and stops, an event is skipped only if a process with a filter has started or run between its
 // append and the end. Once the last of them has stopped, every event is handled in order.
 func TestGeneratedRollbacksOfFirstFilter(t *testing.T) {
@@ -250,6 +333,7 @@ func playRollbacks(r *rollout, random *rand.Rand) {
 			stop()
 		}
 		filtered = nil
+		time.Sleep(noticeTime)
 	}
 	for range 10 {
 		step := choose(random, "start new", "stop new", "stop new", "restart old", "stop old")

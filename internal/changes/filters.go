@@ -17,6 +17,7 @@ type FilterChange struct {
 	// Filter is the new filter as JSON.
 	Filter string `json:"filter"`
 	// Role and Revision are those of the call that set the filter. Role is empty if an earlier release made the change.
+	// A later call that confirms the filter with a new revision also sets Revision.
 	Role     string `json:"role,omitempty"`
 	Revision int    `json:"revision,omitempty"`
 	// Frontier is a position up to which the group had finished all events that it lost with this change.
@@ -56,21 +57,19 @@ func HasGaps(filters []FilterChange) bool {
 const noFilter = "{}"
 
 // IsProvisional reports whether a group delivered all events until a program without a Revision gave it a filter, and
-// no operator has set one since. setBy and revision are the group's FilterSetBy and its stored Revision.
+// nobody has since set one as an operator or with a Revision.
+// setBy and revision are the group's FilterSetBy and its stored Revision.
 func IsProvisional(filters []FilterChange, setBy string, revision int) bool {
 	if setBy != Program {
 		return false
 	}
-	for i := len(filters) - 1; i > 0 && filters[i].Filter != noFilter && filters[i].Role != Operator; i-- {
+	for i := len(filters) - 1; i > 0 && filters[i].Filter != noFilter && filters[i].Role != Operator && filters[i].Revision == 0; i-- {
 		if filters[i-1].Filter != noFilter {
 			continue
 		}
 		first := &filters[i]
-		if first.Role != "" {
-			revision = first.Revision
-		}
 		// A change without positions comes from a copy of the group, or stands for several that were merged.
-		return first.IsRecorded() && revision == 0
+		return first.IsRecorded() && (first.Role != "" || revision == 0)
 	}
 	return false
 }

@@ -40,6 +40,7 @@ type groupState struct {
 	blocked    map[int]bool // partitions that were blocked when the group was last read
 
 	filterReadAt time.Time // of the last successful refreshFilter
+	filterWaitAt time.Time // when the last wait for a provisional filter began
 	filterCheck  filterCheck
 }
 

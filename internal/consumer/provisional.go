@@ -19,8 +19,10 @@ import (
 //	has run in the last minute   doesn't fetch, because it may be a canary that is restarting
 //	has not                      lifts the filter
 //
-// A fetch during that minute would skip events, and a replay could only deliver them out of order. If a run whose
-// program has a filter finds it lifted, for example because its process was slow to start, it restores the filter.
+// A fetch during that minute would skip events, and a replay could only deliver them out of order. A canary that keeps
+// crashing must not stall the group, though, so a run waits only once an hour, and otherwise lifts the filter at once. If
+// a run whose program has a filter finds it lifted, for example because its process was slow to start, it restores the
+// filter.
 
 // Dispute says how the stored filter differs from what the run's program has asked for.
 type Dispute int
@@ -38,8 +40,15 @@ type FilterUse struct {
 	UnusedFor time.Duration // since one was last seen
 }
 
-// liftTime is how long a provisional filter must have been unused.
-const liftTime = time.Minute
+const (
+	// liftTime is how long a run waits for a provisional filter to be used again.
+	liftTime = time.Minute
+	// liftWaitInterval is the least time between the starts of two such waits.
+	liftWaitInterval = time.Hour
+	// filterCheckInterval limits how often a run reads the heartbeats while the filter is in use. For that long after the
+	// last process with a filter has stopped, the group may still skip events.
+	filterCheckInterval = 2 * time.Second
+)
 
 // filterCheck is the result of followFilter.
 type filterCheck struct {
@@ -67,8 +76,8 @@ func (r *Run) followFilter(ctx context.Context) filterCheck {
 		r.filterCheck.wakeAt = r.filterCheck.validUntil
 	case err != nil: // waiting won't help, for example with a missing privilege
 		r.filterCheck = filterCheck{validUntil: now.Add(refreshInterval)}
-	default: // a stale answer skips events, so check as often as a tenth of the loop's time allows
-		r.filterCheck = filterCheck{validUntil: began.Add(10 * now.Sub(began))}
+	default: // use at most a tenth of the loop's time
+		r.filterCheck = filterCheck{validUntil: began.Add(max(10*now.Sub(began), filterCheckInterval))}
 		r.filterCheck.wakeAt = timing.Later(r.filterCheck.validUntil, now.Add(heartbeat.Interval))
 	}
 	if err != nil && !r.isStopping() {
@@ -90,7 +99,8 @@ func (r *Run) resolveDispute(ctx context.Context) (mustWait bool, err error) {
 		}
 		// A process stores its filter before it saves its first heartbeat.
 		stored := r.config.Load().Filter
-		if stored.Dispute == WantsNoFilter && min(use.UnusedFor, time.Since(stored.ChangedAt).Abs()) < liftTime {
+		wasJustUsed := min(use.UnusedFor, time.Since(stored.ChangedAt).Abs()) < liftTime
+		if stored.Dispute == WantsNoFilter && wasJustUsed && r.waitsForFilter(ctx) {
 			return true, nil
 		}
 	}
@@ -99,6 +109,16 @@ func (r *Run) resolveDispute(ctx context.Context) (mustWait bool, err error) {
 	}
 	timing.TrySend(r.wakeups.events)
 	return false, r.refreshFilter(ctx)
+}
+
+// waitsForFilter begins a wait unless the run has recently had one, and reports whether a wait is under way.
+func (r *Run) waitsForFilter(ctx context.Context) bool {
+	if time.Since(r.filterWaitAt) >= liftWaitInterval {
+		r.filterWaitAt = time.Now()
+		r.report.logger.WarnContext(ctx, "not fetching for up to a minute, because this program lacks the group's first filter; "+
+			"the filter will be removed unless a process that has it starts")
+	}
+	return time.Since(r.filterWaitAt) < liftTime
 }
 
 // noteSkipped rereads the filter if the store has skipped events although the run knows of none. Otherwise the run

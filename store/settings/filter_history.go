@@ -49,6 +49,9 @@ func newFilterChange(ctx context.Context, role string, revision int) changes.Fil
 func (g Group) filtersAfter(next *rheo.Filter, change *rheo.ConfigChange, entry changes.FilterChange) []changes.FilterChange {
 	filters := g.listFilters()
 	if reflect.DeepEqual(*next, g.Filter) {
+		if len(filters) > 1 && entry.Revision > 0 { // a confirmed filter is no longer provisional
+			filters[len(filters)-1].Revision = entry.Revision
+		}
 		return fitFilters(filters)
 	}
 	if len(filters) == 0 {

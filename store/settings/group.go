@@ -108,10 +108,11 @@ func EnsureGroup(ctx context.Context, wanted rheo.GroupConfig) GroupEdit {
 			return Group{}, err
 		}
 		next.GroupConfig = config
-		if hasFilter(&wanted) {
-			next.Filter, next.filterRecord = g.filterAfter(&wanted, caller)
-			next.filterAuthor = g.authorAfter(&next.Filter, &wanted, caller)
+		if !hasFilter(&wanted) {
+			return g.changeTo(ctx, next, changes.FilterChange{})
 		}
+		next.Filter, next.filterRecord = g.filterAfter(&wanted, caller)
+		next.filterAuthor = g.authorAfter(&next.Filter, &wanted, caller)
 		return g.changeTo(ctx, next, newFilterChange(ctx, caller, wanted.Revision))
 	}
 }
