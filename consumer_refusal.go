@@ -192,9 +192,13 @@ func mayWantType(p *heartbeat.Process, eventType string) bool {
 	return !ok || len(filter.Types) == 0 || slices.Contains(filter.Types, eventType)
 }
 
-// In an ordered group, retrying the events of a type that no process handles would block their key for minutes each. A
-// process therefore waits once for a peer that handles the type, without using attempts, and from then on rejects the
-// type's events at once. It makes no difference whether the program's filter lacks the type or its handler does.
+// In an ordered group, retrying the events of a type that no process handles would block their key for minutes each.
+// Such an event therefore waits for a peer that handles the type, without using attempts. Once one event has waited in
+// vain, the process rejects the type's events at once. It makes no difference whether the program's filter lacks the type
+// or its handler does.
+//
+// The start of the wait is stored with the event, so neither a restart nor a gap between deliveries prolongs it. A peer
+// that leaves without having refused the type may be a canary that is restarting, so the wait then starts again.
 
 const (
 	// rolloutTime is the wait. It covers a canary's restart, and consumers that start later than their publishers.
@@ -202,6 +206,8 @@ const (
 	// removalTime replaces it if the program has started without a type of the stored filter, as it does after the
 	// removal of a handler. Every peer saves its heartbeat within this time.
 	removalTime = heartbeat.Interval + 2*time.Second
+	// longestTypeWait limits an event's wait, however often that starts again.
+	longestTypeWait = 3 * rolloutTime
 )
 
 // rejectIfUnhandled returns the result for an event that blocks later ones, and whose type the program has refused.
@@ -209,32 +215,54 @@ func rejectIfUnhandled(ctx context.Context, l *lease.Lease, reason error, mayHan
 	run := consumer.RunOf(l)
 	client := groupOf(run).stream.client
 	key := groupType{run.Name, l.Event.Type}
-	length := rolloutTime
-	if slices.Contains(client.ownFilters.find(run.Name).leftOut, key.name) {
-		length = removalTime
-	}
+	canStore := client.store.Capabilities().KeepsProgress
+	since, length := planTypeWait(l)
+	isUnhandled := false
 	hasWaited := func(heartbeatAge time.Duration) bool {
-		peers, err := client.heartbeats.ListPeersSince(ctx, run.Name, time.Now().Add(-heartbeatAge))
+		peers, err := client.heartbeats.DescribePeersSince(ctx, run.Name, time.Now().Add(-heartbeatAge))
 		if client.consumers.HasOutage() || err != nil && !lacksHeartbeats(err) { // the heartbeats may be missing
-			client.typeWaits.restart(key)
+			client.typeWaits.edit(key, func(w *typeWait) { w.restartedAt = time.Now() })
 			return false
 		}
-		isOver, hasBegun := client.typeWaits.check(key, length, peers, mayHandle)
+		hasBegun := false
+		wait := client.typeWaits.edit(key, func(w *typeWait) { hasBegun = w.followPeers(&peers, mayHandle) })
 		if hasBegun {
 			groupOf(run).newLogger().WarnContext(ctx, "no running process handles this type, so its events will become dead letters; "+
 				"run a version that handles it, or retire it with rheo.Ignore", "type", key.name)
 		}
-		if run.IsDrain() { // a drain may end before any wait does, and a newer version's next run may take the event
-			age := min(time.Since(l.Event.Timestamp).Abs(), time.Since(run.FilterChangedAt()).Abs())
-			return age >= rolloutTime && !slices.ContainsFunc(peers, mayHandle)
+		if !canStore {
+			since = timing.Earlier(since, wait.beganAt)
 		}
-		return isOver
+		isUnhandled = !slices.ContainsFunc(peers.Running, mayHandle)
+		return isUnhandled && wait.isOver(since, length)
 	}
 	// Check again with a read that began after the fetch, because the cached list may miss a newly started process.
 	if hasWaited(time.Second) && hasWaited(l.TimeSinceFetch()) {
+		client.typeWaits.edit(key, func(w *typeWait) { w.rejectedAt = time.Now() })
 		return Reject(reason)
 	}
-	return run.HandOver(reason, client.refusals.chooseDelay())
+	handover := run.HandOver(reason, client.refusals.chooseDelay())
+	if isUnhandled && canStore && !since.Equal(l.UnhandledSince()) {
+		handover.UnhandledSince = since
+	}
+	return handover
+}
+
+// planTypeWait returns the start and the length of an event's wait.
+func planTypeWait(l *lease.Lease) (since time.Time, length time.Duration) {
+	run := consumer.RunOf(l)
+	since = l.UnhandledSince()
+	if since.IsZero() || since.After(time.Now()) { // another process's clock may be wrong
+		since = time.Now()
+	}
+	own := groupOf(run).stream.client.ownFilters.find(run.Name)
+	switch {
+	case !slices.Contains(own.leftOut, l.Event.Type):
+		return since, rolloutTime
+	case run.IsDrain(): // a newer version's drain has no heartbeat between its runs, so give it time for a new event or type
+		return timing.Earlier(since, timing.Later(l.Event.Timestamp, run.FilterChangedAt())), rolloutTime
+	}
+	return since, removalTime
 }
 
 type groupType struct {
@@ -242,29 +270,15 @@ type groupType struct {
 	name  string
 }
 
-// typeWaits tracks how long no process has handled a type. It is safe for concurrent use.
+// typeWaits has the waits of a client's unhandled types. It is safe for concurrent use.
 type typeWaits struct {
 	mu     sync.Mutex
 	byType map[groupType]typeWait
 }
 
-type typeWait struct {
-	since, checkedAt time.Time
-	peer             int64 // the process to which the last event was left, if any
-}
-
-func (w *typeWaits) restart(key groupType) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	delete(w.byType, key)
-}
-
-// check begins the wait if no peer may handle the type. The wait is over once that has lasted for its length.
-func (w *typeWaits) check(key groupType, length time.Duration, peers []heartbeat.Process, mayHandle func(heartbeat.Process) bool) (isOver, hasBegun bool) {
-	const (
-		maxTypes   = 10_000          // a stream can have countless types, so the others share one wait
-		longestGap = 2 * time.Minute // a waiting event returns within a minute, unless a peer has handled it
-	)
+// edit changes the type's wait, and returns the result.
+func (w *typeWaits) edit(key groupType, change func(*typeWait)) typeWait {
+	const maxTypes = 10_000 // a stream can have countless types, so the others share one wait
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.byType == nil {
@@ -274,19 +288,46 @@ func (w *typeWaits) check(key groupType, length time.Duration, peers []heartbeat
 		key.name = ""
 	}
 	wait := w.byType[key]
-	candidate := slices.IndexFunc(peers, mayHandle)
+	change(&wait)
+	w.byType[key] = wait
+	return wait
+}
+
+// typeWait is what a process remembers about a type that it has refused.
+type typeWait struct {
+	beganAt     time.Time // when it first found no peer for the type, after restartedAt
+	restartedAt time.Time // when it last lost a peer that might have handled the type, or couldn't tell
+	rejectedAt  time.Time
+	peer        int64 // the process to which the last event was left, if any
+}
+
+// followPeers updates the wait, and reports whether it has just begun.
+func (w *typeWait) followPeers(peers *heartbeat.Peers, mayHandle func(heartbeat.Process) bool) (hasBegun bool) {
+	candidate := slices.IndexFunc(peers.Running, mayHandle)
 	if candidate >= 0 {
-		wait.peer = peers[candidate].ID
-		w.byType[key] = wait
-		return false, false
+		w.peer = peers.Running[candidate].ID
+		return false
 	}
-	// Every new process may handle the type until it refuses it, so only one that has left without refusing counts.
-	hasLostPeer := wait.peer != 0 && !slices.ContainsFunc(peers, func(p heartbeat.Process) bool { return p.ID == wait.peer })
-	wasCutShort := wait.checkedAt.Sub(wait.since) < length && time.Since(wait.checkedAt) > longestGap
-	hasBegun = hasLostPeer || wasCutShort
+	for _, p := range peers.Departed {
+		if mayHandle(p) {
+			w.restartedAt = timing.Later(w.restartedAt, p.SeenAt)
+		}
+	}
+	isLastPeer := func(p heartbeat.Process) bool { return p.ID == w.peer }
+	hasExpired := w.peer != 0 && !slices.ContainsFunc(peers.Running, isLastPeer) && !slices.ContainsFunc(peers.Departed, isLastPeer)
+	if hasExpired {
+		w.restartedAt = time.Now()
+	}
+	w.peer = 0
+	hasBegun = w.beganAt.IsZero() || w.beganAt.Before(w.restartedAt)
 	if hasBegun {
-		wait.since = time.Now()
+		w.beganAt = time.Now()
 	}
-	w.byType[key] = typeWait{since: wait.since, checkedAt: time.Now()}
-	return time.Since(wait.since) >= length, hasBegun
+	return hasBegun
+}
+
+// isOver reports whether an event whose own wait began at the given time may be rejected.
+func (w *typeWait) isOver(since time.Time, length time.Duration) bool {
+	isRejecting := w.rejectedAt.After(w.restartedAt)
+	return isRejecting || time.Since(timing.Later(since, w.restartedAt)) >= length || time.Since(since) >= longestTypeWait
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/tier"
+	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
@@ -119,6 +120,37 @@ func TestUnhandledTypeDuringDeploys(t *testing.T) {
 				r.expectCounts(r.group(), handled, 0)
 			}
 		}
+		plays[lacking+": a canary that got no event ends the rejections, too"] = func(r *rollout) {
+			startOld(r)
+			r.publish("ann", "b")
+			time.Sleep(20 * time.Minute)
+			stopCanary := start(r, "a", "b")
+			time.Sleep(10 * time.Minute)
+			stopCanary()
+			time.Sleep(2 * time.Second)
+			r.publish("ann", "b", "b")
+			time.Sleep(time.Minute)
+			start(r, "a", "b")
+			r.await(r.group(), 10*time.Second)
+			r.expectCounts(r.group(), 2, 1)
+		}
+		plays[lacking+": a canary that got events ends the rejections, however long it is gone"] = func(r *rollout) {
+			startOld(r)
+			r.publish("ann", "b")
+			r.await(r.group(), 6*time.Minute)
+			canary := r.ensure(unfiltered, rheo.Options{})
+			stopCanary := r.consume("consumer", canary, r.route("a", "b"), &rheo.ConsumerOptions{RateLimit: 0.1})
+			synctest.Wait()
+			for range 3 {
+				r.publish("ann", "b")
+				r.await(r.group(), time.Minute)
+			}
+			stopCanary()
+			time.Sleep(10 * time.Minute)
+			r.publish("ann", "b")
+			time.Sleep(10 * time.Second)
+			r.expectCounts(r.group(), 3, 1)
+		}
 		plays[lacking+": processes that come and go don't prolong the wait"] = func(r *rollout) {
 			startOld(r)
 			r.publish("ann", "b", "a")
@@ -131,6 +163,95 @@ func TestUnhandledTypeDuringDeploys(t *testing.T) {
 		}
 	}
 	playRollouts(t, plays)
+}
+
+func TestWaitForUnhandledTypeIsBounded(t *testing.T) {
+	tier.SlowWithRace(t)
+	t.Parallel()
+	playRollouts(t, map[string]func(r *rollout){
+		"restarts": func(r *rollout) {
+			r.ensure(unfiltered, rheo.Options{})
+			r.publish("ann", "b", "b", "b", "a")
+			for range 2 {
+				stop := r.startRoute(unfiltered, "a")
+				time.Sleep(4 * time.Minute)
+				stop()
+			}
+			r.expectCounts(r.group(), 1, 3)
+		},
+		"long gaps between deliveries": func(r *rollout) {
+			r.startRoute(rheo.GroupConfig{RatePerKey: rheo.Rate{Events: 1, Per: 3 * time.Minute}}, "a")
+			r.publish("ann", "b", "a")
+			r.await(r.group(), 10*time.Minute)
+			r.expectCounts(r.group(), 1, 1)
+		},
+		"peers that keep leaving without having seen the type": func(r *rollout) {
+			r.startRoute(unfiltered, "a")
+			r.publish("ann", "b", "b", "a")
+			for range 13 {
+				time.Sleep(70 * time.Second)
+				r.must(nil, r.group().Pause(r.t.Context(), "keeps the event from the peer", time.Time{}))
+				r.startRoute(unfiltered, "a")()
+				r.must(nil, r.group().Resume(r.t.Context()))
+			}
+			r.expectCounts(r.group(), 1, 2)
+		},
+		"a store that keeps no progress": func(r *rollout) {
+			r.store = withoutProgress{r.store.(*memstore.Store)}
+			r.startRoute(unfiltered, "a")
+			r.publish("ann", "b", "a")
+			time.Sleep(4 * time.Minute)
+			r.expectCounts(r.group(), 0, 0)
+			r.await(r.group(), 90*time.Second)
+		},
+		"a canary that restarts gets more time for a waiting event": func(r *rollout) {
+			r.startRoute(unfiltered, "a")
+			r.publish("ann", "b")
+			time.Sleep(4 * time.Minute)
+			release := func(context.Context, *rheo.Delivery) error { return rheo.Release(time.Second) }
+			stopCanary := r.consume("consumer", r.group(), release, nil)
+			time.Sleep(2 * time.Minute)
+			stopCanary()
+			time.Sleep(time.Minute)
+			r.startRoute(unfiltered, "a", "b")
+			r.await(r.group(), 10*time.Second)
+			r.expectCounts(r.group(), 1, 0)
+		},
+		"an operator gives up a waiting event": func(r *rollout) {
+			r.ensure(unfiltered, rheo.Options{})
+			r.publish("ann", "b")
+			r.drain(unfiltered, "a")
+			r.must(r.group().GiveUpKey(r.t.Context(), "ann"))
+			r.drain(unfiltered, "a")
+			if letters := r.listDeadLetters(); len(letters) != 1 || letters[0].Reason != "given up by hand" {
+				r.t.Errorf("the dead letters are %+v", letters)
+			}
+		},
+		"a failure of its handler ends an event's wait": func(r *rollout) {
+			r.ensure(unfiltered, rheo.Options{})
+			r.publish("ann", "b")
+			r.drain(unfiltered, "a")
+			time.Sleep(time.Hour)
+			fail := func(_ context.Context, d *rheo.Delivery) error {
+				if d.Attempt != 1 || d.LastError != "" || d.Progress != "" {
+					r.t.Errorf("the wait shows in attempt %d: %q, %q", d.Attempt, d.LastError, d.Progress)
+				}
+				return rheo.RetryAfter(time.Minute, rheo.ErrUnavailable)
+			}
+			r.must(rheo.NewConsumer(r.group(), fail, nil).Drain(r.t.Context()))
+			time.Sleep(time.Hour)
+			r.drain(unfiltered, "a")
+			r.expectCounts(r.group(), 0, 0)
+		},
+	})
+}
+
+type withoutProgress struct{ *memstore.Store }
+
+func (s withoutProgress) Capabilities() store.Capabilities {
+	capabilities := s.Store.Capabilities()
+	capabilities.KeepsProgress = false
+	return capabilities
 }
 
 func TestUnhandledTypeInOtherGroups(t *testing.T) {
@@ -179,7 +300,7 @@ func TestUnhandledTypeInOtherGroups(t *testing.T) {
 				r.await(r.group(), 10*time.Minute)
 			}
 		},
-		"a drain goes by the age of the event": func(r *rollout) {
+		"drains share one wait": func(r *rollout) {
 			r.ensure(rheo.GroupConfig{MaxAttempts: 1}, rheo.Options{})
 			publishBacklog(r)
 			for range 2 {
@@ -189,6 +310,15 @@ func TestUnhandledTypeInOtherGroups(t *testing.T) {
 			}
 			r.drain(rheo.GroupConfig{}, "a")
 			r.expectCounts(r.group(), 31, 30)
+		},
+		"a drain leaves an old event of a new type to its next run": func(r *rollout) {
+			r.ensure(unfiltered, rheo.Options{})
+			r.publish("ann", "b", "a")
+			time.Sleep(30 * time.Minute)
+			r.drain(unfiltered, "a")
+			time.Sleep(time.Hour)
+			r.drain(unfiltered, "a", "b")
+			r.expectCounts(r.group(), 2, 0)
 		},
 		"an operator's filter doesn't prolong the wait": func(r *rollout) {
 			r.startRoute(rheo.GroupConfig{}, "a")

@@ -193,7 +193,7 @@ func (r *Run) handOverRetries(ctx context.Context, batches [][]*lease.Lease) [][
 }
 
 // HandOver returns a result that releases an event to the run's peers after at least delay.
-func (r *Run) HandOver(reason error, delay time.Duration) error {
+func (r *Run) HandOver(reason error, delay time.Duration) *OutcomeError {
 	delay += r.failures.planRelease(r.pace.FetchTime(), r.peerPoll())
 	return &OutcomeError{Kind: store.Release, Cause: reason, Delay: delay, IsHandover: true}
 }

@@ -36,12 +36,12 @@ func StoredReason(s string) string {
 // strikes.lua, and the literals in pgstore's SQL functions.
 const reasonGivenUp = "given up by hand"
 
-// ReasonOfDeadLetter extracts the last error from an event's stored text. If there is progress but no error, the event
+// ReasonOfDeadLetter extracts the last error from an event's stored text. If there is a text but no error, the event
 // never failed, so an operator must have given it up.
 func ReasonOfDeadLetter(stored string) string {
-	reason, progress := lease.SplitProgress(stored)
-	if progress == "" {
-		return reason
+	if stored == "" {
+		return ""
 	}
+	reason, _ := lease.SplitProgress(stored)
 	return cmp.Or(reason, reasonGivenUp)
 }

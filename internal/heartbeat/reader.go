@@ -26,6 +26,9 @@ type Process struct {
 type Group struct {
 	// Processes lists the processes that currently run the group, sorted by name.
 	Processes []Process
+	// Departed lists the processes that have stopped running the group, or fallen silent, within about
+	// [store.HeartbeatRetention].
+	Departed []Process
 	// SeenAt is the last time that any process is known to have run the group, or zero if no record mentions the group.
 	SeenAt time.Time
 	// FilterSeenAt is like SeenAt, but only for processes whose program has a filter.
@@ -72,9 +75,11 @@ func (g *Group) add(r *record, digest string, u usage, savedAt, now time.Time) {
 	if u.HasFilter && seenAt.After(g.FilterSeenAt) {
 		g.FilterSeenAt = seenAt
 	}
-	if !u.IsStopped && now.Sub(savedAt) < longestSilence {
-		g.Processes = append(g.Processes, r.describeProcess(digest, u.Work, savedAt))
+	if u.IsStopped || now.Sub(savedAt) >= longestSilence {
+		g.Departed = append(g.Departed, Process{ID: r.ID, Work: u.Work, SeenAt: seenAt, Filter: r.filterByDigest[digest]})
+		return
 	}
+	g.Processes = append(g.Processes, r.describeProcess(digest, u.Work, savedAt))
 }
 
 func (r *record) describeProcess(digest string, work Work, savedAt time.Time) Process {

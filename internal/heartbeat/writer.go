@@ -17,10 +17,12 @@ import (
 // Writer saves the record of one client. It is safe for concurrent use.
 type Writer struct {
 	// These fields are optional, and must be set before the first save. ReportActivity returns a report for each busy
-	// group, and ListFilters returns the program's filter, as JSON, for each running group that has one.
+	// group, and ListFilters returns the program's filter, as JSON, for each running group that has one. FindRefusals
+	// returns the refusals of a group that has stopped, which may be newer than those of the last save.
 	Build          string
 	ReportActivity func() map[store.GroupName]*activity.Report
 	ListFilters    func() map[store.GroupName]string
+	FindRefusals   func(store.GroupName) Refusals
 
 	startedAt   time.Time
 	keeper      store.HeartbeatKeeper
@@ -36,8 +38,8 @@ type Writer struct {
 }
 
 type stoppedWork struct {
-	at        time.Time
-	hadFilter bool
+	at   time.Time
+	work Work // only the fields that outlast a stop
 }
 
 // NewWriter returns a writer for the process with this name.
@@ -78,7 +80,7 @@ func (w *Writer) withLock(ctx context.Context, call func() error) error {
 func (w *Writer) save(ctx context.Context, running map[store.GroupName]Work) error {
 	now := time.Now()
 	for g, work := range w.running {
-		w.stopped[g] = stoppedWork{at: now, hadFilter: work.HasFilter}
+		w.stopped[g] = stoppedWork{at: now, work: Work{HasFilter: work.HasFilter, Partitions: work.Partitions}}
 	}
 	maps.DeleteFunc(w.stopped, func(g store.GroupName, stopped stoppedWork) bool {
 		_, isRunning := running[g]
@@ -99,7 +101,10 @@ func (w *Writer) newRecord(now time.Time) *record {
 		digests[u] = append(digests[u], digestOf(g))
 	}
 	for g, stopped := range w.stopped {
-		u := usage{Work: Work{HasFilter: stopped.hadFilter}, IsStopped: true, StoppedAgo: int64(now.Sub(stopped.at) / time.Second)}
+		u := usage{Work: stopped.work, IsStopped: true, StoppedAgo: int64(now.Sub(stopped.at) / time.Second)}
+		if w.FindRefusals != nil {
+			u.Refusals = w.FindRefusals(g)
+		}
 		digests[u] = append(digests[u], digestOf(g))
 	}
 	r := &record{ID: w.id, Name: w.name, Version: readVersion(), Build: w.Build, Uptime: now.Sub(w.startedAt).Milliseconds()}

@@ -24,6 +24,9 @@ type Decision struct {
 	Continues bool // store Progress, which came from rheo.Continue or rheo.Throttle
 	Progress  string
 
+	// UnhandledSince, unless it is zero, makes a release store when the event began to wait for a process that handles it.
+	UnhandledSince time.Time
+
 	IsHandover bool // the event is released so that another process retries it
 	IsExcused  bool // the failure uses up no attempt, because the handler's transaction never began
 
@@ -41,36 +44,47 @@ type Decision struct {
 // dead-letters instead.
 func (d *Decision) ComesAgain() bool { return d.Outcome == store.Retry || d.Outcome == store.Release }
 
+// releaseSavesText reports whether a release replaces the event's stored text.
+func (d *Decision) releaseSavesText() bool { return d.Continues || !d.UnhandledSince.IsZero() }
+
 // A store keeps the last error of each unfinished event. That text survives crashes, moves with the event and is erased
 // with it, so we append the progress to it, and stores need not know the format:
 //
 //	connection refused
+//	rheo unhandled since: 2026-03-01T09:00:00Z
 //	rheo failures before progress: 3
 //	rheo progress: page 7
 //
 // The progress must come last, because everything after its label counts as progress.
 const (
-	failuresLabel = "\nrheo failures before progress: "
-	progressLabel = "\nrheo progress: "
+	unhandledLabel = "\nrheo unhandled since: "
+	failuresLabel  = "\nrheo failures before progress: "
+	progressLabel  = "\nrheo progress: "
 )
 
 // withoutLabels neutralizes labels in an error by replacing their line break with a space. An error can contain outside
 // text, such as an HTTP response body, which could otherwise be mistaken for progress.
-var withoutLabels = strings.NewReplacer(failuresLabel, " "+failuresLabel[1:], progressLabel, " "+progressLabel[1:])
+var withoutLabels = strings.NewReplacer(
+	unhandledLabel, " "+unhandledLabel[1:], failuresLabel, " "+failuresLabel[1:], progressLabel, " "+progressLabel[1:],
+)
 
 // storedText is the parsed form of an event's stored text.
 type storedText struct {
-	reason   string
-	failures int // failed attempts as of the handler's last Continue
-	progress string
+	reason         string
+	unhandledSince time.Time // zero if a handler has since failed or continued
+	failures       int       // failed attempts as of the handler's last Continue
+	progress       string
 }
 
 // encode truncates the reason if the text would be too long.
 func (t storedText) encode() string {
 	reason := withoutLabels.Replace(t.reason)
 	var suffix string
+	if !t.unhandledSince.IsZero() {
+		suffix = unhandledLabel + t.unhandledSince.UTC().Format(time.RFC3339)
+	}
 	if t.failures > 0 {
-		suffix = failuresLabel + strconv.Itoa(t.failures)
+		suffix += failuresLabel + strconv.Itoa(t.failures)
 	}
 	if t.progress != "" {
 		suffix += progressLabel + t.progress
@@ -83,8 +97,12 @@ func (t storedText) encode() string {
 
 func decodeText(stored string) storedText {
 	front, progress, _ := strings.Cut(stored, progressLabel)
-	reason, number, hasFailures := strings.Cut(front, failuresLabel)
+	front, number, hasFailures := strings.Cut(front, failuresLabel)
+	reason, since, isUnhandled := strings.Cut(front, unhandledLabel)
 	t := storedText{reason: reason, progress: progress}
+	if isUnhandled {
+		t.unhandledSince, _ = time.Parse(time.RFC3339, since) // a malformed time is treated as none
+	}
 	if hasFailures {
 		t.failures, _ = strconv.Atoi(number) // a malformed count is treated as 0
 	}
@@ -96,6 +114,9 @@ func SplitProgress(stored string) (reason, progress string) {
 	t := decodeText(stored)
 	return t.reason, t.progress
 }
+
+// UnhandledSince returns the stored [Decision].UnhandledSince, or zero if there is none.
+func (l *Lease) UnhandledSince() time.Time { return decodeText(l.StoredText).unhandledSince }
 
 // AttemptOfStep returns the attempt number, counted from 1 since the handler last returned Continue. Use it for every
 // rule about consecutive failures.
@@ -122,10 +143,13 @@ func (l *Lease) textToStore(d *Decision) string {
 	case d.Outcome == store.Retry:
 		t = decodeText(l.StoredText)
 		t.reason = d.Reason
+	case !d.UnhandledSince.IsZero():
+		t = decodeText(l.StoredText)
 	case d.Reason == "": // an acknowledgement or a plain release
 		return ""
 	default: // a rejection, which drops the progress, or a release with a reason
 		t.reason = d.Reason
 	}
+	t.unhandledSince = d.UnhandledSince
 	return t.encode()
 }

@@ -64,7 +64,7 @@ func (s *settler) callStore(ctx context.Context, batch []Settlement) {
 		item := &batch[i]
 		request.Settlements[i] = store.Settlement{
 			Lease: item.Lease.Token, Outcome: item.Decision.Outcome, Delay: item.Decision.Delay, Reason: item.Lease.textToStore(&item.Decision),
-			InTx: item.Lease.HasBegunTx(), After: item.after, Held: item.Decision.IsDeferred, Continues: item.Decision.Continues,
+			InTx: item.Lease.HasBegunTx(), After: item.after, Held: item.Decision.IsDeferred, Continues: item.Decision.releaseSavesText(),
 		}
 	}
 	timed, end := s.Settles.WithTimeout(ctx, timing.MaxCallTime)
