@@ -90,7 +90,8 @@ type Breaker struct {
 	bulkhead      bulkhead
 	backlog       backlog
 	waker         waker
-	distant       []distantRetry // oldest first
+	distant       []distantRetry       // oldest first
+	spared        map[store.Place]bool // events whose failed first attempt wasn't counted
 	incidentBegan time.Time
 	lastTrouble   time.Time // when a call was last slow, or an event was last queued or deferred
 	lastFailure   time.Time // when a call last failed slowly, or with an open circuit
@@ -108,6 +109,7 @@ func New(c *Config) *Breaker {
 		config: *c, circuits: circuits.NewCircuits(), slowCalls: make(map[*lease.Lease]bool),
 		bulkhead: bulkhead{turns: make(map[lane]time.Time), eventsByKey: make(map[string]int)},
 		backlog:  backlog{fraction: rand.Float64()},
+		spared:   make(map[store.Place]bool),
 	}
 }
 
@@ -162,18 +164,24 @@ func (b *Breaker) endIncidentIfQuiet(now time.Time) {
 		b.circuits.EndIncident()
 		clear(b.bulkhead.eventsByKey)
 		b.bulkhead.samples = nil
+		clear(b.spared)
 	}
 }
 
-func describeEvent(l *lease.Lease) circuits.Event {
+// The caller of describeEvent holds the lock.
+func (b *Breaker) describeEvent(l *lease.Lease) circuits.Event {
+	attempt := l.AttemptOfStep()
+	if attempt == 1 && b.spared[l.Place()] {
+		attempt++
+	}
 	return circuits.Event{
-		Key: l.Key, Type: l.Event.Type, Sequence: l.Event.Sequence, Time: l.Event.Timestamp, Attempt: l.AttemptOfStep(),
+		Key: l.Key, Type: l.Event.Type, Sequence: l.Event.Sequence, Time: l.Event.Timestamp, Attempt: attempt,
 		WasDeferred: l.Token.WasHeld, WasWoken: l.Token.WasWoken,
 	}
 }
 
 // findCircuit returns an event's state and the circuit that causes it. The caller holds the lock.
 func (b *Breaker) findCircuit(l *lease.Lease, now time.Time) (circuits.State, *circuits.Circuit) {
-	event := describeEvent(l)
+	event := b.describeEvent(l)
 	return b.circuits.FindObstacle(&event, now)
 }

@@ -58,7 +58,8 @@ func isSuccess(d *lease.Decision) bool {
 
 // noteSuccess records a successful event. isFirst is true for only one event of a batch.
 func (b *Breaker) noteSuccess(l *lease.Lease, isFirst bool, now time.Time) {
-	call := circuits.Call{Event: describeEvent(l), Took: l.TimeWorked()}
+	call := circuits.Call{Event: b.describeEvent(l), Took: l.TimeWorked()}
+	delete(b.spared, l.Place())
 	if isFirst {
 		call.IsSlow = b.speeds.NoteSuccess(&call, now) && b.limitsSlowCalls()
 	}
@@ -89,7 +90,7 @@ func (b *Breaker) noteFailure(s *lease.Settlement, isFirst bool, now time.Time) 
 	l := s.Lease
 	group := b.config.Owner.DescribeGroup()
 	group.HasBacklog = b.HasIncident() && b.areManyWaiting()
-	call := circuits.Call{Event: describeEvent(l), Took: l.TimeWorked(), Reason: s.Decision.Reason}
+	call := circuits.Call{Event: b.describeEvent(l), Took: l.TimeWorked(), Reason: s.Decision.Reason}
 	call.IsSlow = !b.ignoresTime && b.speeds.IsSlowFailure(call.Type, call.Took)
 	if isFirst {
 		if call.IsSlow {
@@ -148,12 +149,20 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *circuits.Call, group *cir
 
 	// During an outage, an event's last attempt doesn't count. Ordered partitions are exempt, because one bad event
 	// would then block its partition.
-	mayBeSpared := (isOpen || call.WasDeferred) && group.OrderedPartitions == 0
-	if !isLast || !mayBeSpared {
+	if !isLast || group.OrderedPartitions > 0 {
 		return
 	}
-	if b.circuits.IsOutage(&call.Event, b.backlog.countUnfinished(), now) || hadAllowance && b.circuits.MayBeRelapse(&call.Event) {
+	isMostlyFailing := b.circuits.IsMostlyFailing(&call.Event, now)
+	isOutage := (isOpen || call.WasDeferred) && b.circuits.IsOutage(&call.Event, b.backlog.countUnfinished(), now)
+	if isOutage || isMostlyFailing {
 		d.Outcome = store.Release
 		d.IsDeferred = d.IsBackoff
 	}
+	// The store redelivers such an event as a first attempt, which would get the allowance again and again.
+	if isMostlyFailing && call.Attempt == 1 && len(b.spared) < maxSpared {
+		b.spared[l.Place()] = true
+	}
 }
+
+// maxSpared bounds the memory for Breaker.spared.
+const maxSpared = 100_000

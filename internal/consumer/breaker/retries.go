@@ -30,7 +30,7 @@ func (b *Breaker) noteDistantRetry(l *lease.Lease, dueAt time.Time) {
 	if len(b.distant) == maxDistantRetries {
 		b.distant = slices.Delete(b.distant, 0, 1)
 	}
-	b.distant = append(b.distant, distantRetry{l.Place(), describeEvent(l), dueAt})
+	b.distant = append(b.distant, distantRetry{l.Place(), b.describeEvent(l), dueAt})
 }
 
 // hurryRetry makes one distant retry due if its circuit is open. If the store fails, the event waits out its backoff.

@@ -50,7 +50,7 @@ func (b *Breaker) scanIfDue() {
 	for _, l := range leases {
 		took := l.TimeWorked()
 		if !l.IsDecided() && b.speeds.IsSlow(l.Event.Type, took) && b.limitsSlowCalls() {
-			b.noteSlow(l, &circuits.Call{Event: describeEvent(l), Took: took, IsSlow: true}, now)
+			b.noteSlow(l, &circuits.Call{Event: b.describeEvent(l), Took: took, IsSlow: true}, now)
 		}
 	}
 	b.speeds.MeasureLoad(now)

@@ -137,3 +137,57 @@ func TestRelapseSparesLastAttempt(t *testing.T) {
 		}
 	})
 }
+
+// The service is down, but the handler doesn't need it for every fiftieth event. Those successes give all events their
+// first attempt, and must cost nothing more.
+func TestSuccessesWithoutServiceReleaseNoRetries(t *testing.T) {
+	tier.Ordinary(t)
+	t.Parallel()
+	const events, skipped, outage = 1000, 20, 5 * time.Minute
+	for name, test := range map[string]struct {
+		config rheo.GroupConfig
+		types  int
+		err    error
+	}{
+		"defaults":            {rheo.GroupConfig{}, 1, errHandler},
+		"one attempt":         {rheo.GroupConfig{MaxAttempts: 1}, 1, errHandler},
+		"two attempts":        {rheo.GroupConfig{MaxAttempts: 2}, 1, errHandler},
+		"three attempts":      {rheo.GroupConfig{MaxAttempts: 3}, 1, errHandler},
+		"many types":          {rheo.GroupConfig{MaxAttempts: 3}, 30, errHandler},
+		"the handler's delay": {rheo.GroupConfig{}, 1, rheo.RetryAfter(time.Second, errHandler)},
+		"a long delay":        {rheo.GroupConfig{}, 1, rheo.RetryAfter(200*time.Second, errHandler)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			withConfig(t, 1, test.config, func(b *testbed) {
+				b.appendEach("e", events, func(i int) rheo.Event {
+					return rheo.Event{Key: fmt.Sprint(i), Type: fmt.Sprint("t", i%test.types)}
+				})
+				recoversAt := time.Now().Add(outage)
+				var failed, done atomic.Int64
+				run := b.start(func(_ context.Context, d *rheo.Delivery) error {
+					if d.Sequence%(events/skipped) == 0 {
+						return nil
+					}
+					passTime(20 * time.Millisecond)
+					if time.Now().Before(recoversAt) {
+						failed.Add(1)
+						return test.err
+					}
+					done.Add(1)
+					return nil
+				}, nil)
+				defer run.stop()
+				b.pass(outage)
+				if n, most := failed.Load(), events+int64(outage.Seconds()); n > most {
+					t.Errorf("%d calls have failed, want at most %d", n, most)
+				}
+				dead := int(b.info().DeadLetters)
+				if dead > 40 { // the calls that had started before the circuit first opened
+					t.Errorf("the outage has made %d dead letters", dead)
+				}
+				b.passUntil(&done, events-skipped-dead, 4*time.Minute)
+			})
+		})
+	}
+}

@@ -25,13 +25,14 @@ const (
 type allowance struct {
 	provenAt time.Time
 	spent    int // by the first attempts that have failed since the type's last success
+	balance  balance
 }
 
 // findAllowance returns a type's record, or nil if there are too many types.
 func (all *Circuits) findAllowance(eventType string) *allowance {
 	a := all.allowances[eventType]
 	if a == nil && len(all.allowances) < maxTypes {
-		a = new(allowance)
+		a = &allowance{balance: newBalance()}
 		all.allowances[strings.Clone(eventType)] = a // the string may be part of a large reply from the store
 	}
 	return a
@@ -51,12 +52,6 @@ func (all *Circuits) hasAllowance(e *Event) bool {
 	}
 	isProven := !a.provenAt.IsZero() && !e.Time.After(a.provenAt)
 	return a.spent < Threshold || isProven && a.spent < fullAllowance
-}
-
-// MayBeRelapse reports whether an event that had an allowance has failed along with many others of its type. The
-// service may be down again, so the failure must not make the event a dead letter.
-func (all *Circuits) MayBeRelapse(e *Event) bool {
-	return all.hasAllowance(e) && all.allowances[e.Type].spent >= Threshold
 }
 
 func (all *Circuits) spendAllowance(call *Call) {

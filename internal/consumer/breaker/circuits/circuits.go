@@ -55,12 +55,13 @@ type Circuits struct {
 
 	provenAt   time.Time             // when a success last proved that the service is up (allowance.go)
 	allowances map[string]*allowance // by event type
+	balance    balance               // of all events (balance.go)
 }
 
 // NewCircuits returns circuits that are all closed.
 func NewCircuits() *Circuits {
 	all := &Circuits{
-		byScope: make(map[Scope]*Circuit), allowances: make(map[string]*allowance),
+		byScope: make(map[Scope]*Circuit), allowances: make(map[string]*allowance), balance: newBalance(),
 		keyChance: chance{least: 1}, typeChance: chance{least: slowThreshold},
 	}
 	for _, scope := range []Scope{untried, retried, everything} {
@@ -103,6 +104,12 @@ func (all *Circuits) findWorst(e *Event, hasAllowance bool, now time.Time) (wors
 		}
 		if state > worst {
 			worst = state
+			cause = c
+		}
+	}
+	if e.Attempt > 1 && worst < Open {
+		if c := all.findOpenRetries(e.Type); c != nil {
+			worst = Open
 			cause = c
 		}
 	}
@@ -182,6 +189,7 @@ func (all *Circuits) NoteFailure(call *Call, group *Group, now time.Time) {
 	const callsPerPartition = 5
 	all.noteSpeed(call)
 	all.spendAllowance(call)
+	all.weighFailure(call, now)
 	isNew := call.isNew()
 	for _, c := range all.assignBlame(call, Open, now) {
 		threshold := Threshold
@@ -225,7 +233,7 @@ func (all *Circuits) NoteSuccess(call *Call, now time.Time) (recovered []*Circui
 			recovered = append(recovered, c)
 		}
 	}
-	return recovered
+	return append(recovered, all.weighSuccess(call, now)...)
 }
 
 // noteEndOfSlowCalls learns from a quick success how many slow calls happen by chance. Calls that were failing were
@@ -254,7 +262,15 @@ func (all *Circuits) noteSpeed(call *Call) {
 func (all *Circuits) EndIncident() {
 	all.quickCallsNeeded = 0
 	all.provenAt = time.Time{}
-	clear(all.allowances)
+	all.balance.endIncident()
+	for eventType, a := range all.allowances {
+		a.provenAt = time.Time{}
+		a.spent = 0
+		a.balance.endIncident()
+		if a.balance.retries.State == Closed {
+			delete(all.allowances, eventType)
+		}
+	}
 }
 
 // ForgetUnused removes or resets the circuits that haven't been used for keepTime, except the circuit for all events.
