@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
@@ -162,6 +163,7 @@ func TestEachOptionalMethodHasFallback(t *testing.T) {
 
 // A call that goes around the backend would miss the observer, and the optional interfaces of a wrapped store.
 func TestOnlyBackendReachesStore(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	bypass := regexp.MustCompile(`\.direct\b|internal/wrapped|\.Bind\(|innermost\(\)\.`)
 	for name, code := range readSources(t, "*.go") {

@@ -192,6 +192,7 @@ func changeHandlers(random *rand.Rand, old *version, retires bool) version {
 }
 
 func TestTypeThatNobodyAsksFor(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	narrow := rheo.GroupConfig{Ordering: rheo.OrderingKey, Filter: withTypes("a")}
 	wide := rheo.GroupConfig{Ordering: rheo.OrderingKey, Filter: withTypes("a", "b")}
@@ -386,6 +387,7 @@ func TestTypeIsNotGivenUpWithoutHeartbeats(t *testing.T) {
 
 // Each read of the heartbeats blocks the fetch loop, so a backlog must not cost a read per event.
 func TestBacklogOfRemovedTypeSharesReadsOfHeartbeats(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const backlog = 500

@@ -96,6 +96,7 @@ func (r *rollout) versions(change string) (filters [2]rheo.Filter, handlers [2]r
 }
 
 func TestOldProcessesLeaveEventsToCanary(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	orderings := []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey, rheo.OrderingPartition}
 	for i, change := range []string{"filter", "route", "decode", "payload"} {
@@ -152,6 +153,7 @@ func playOneDeploy(t *testing.T, change, way string, config rheo.GroupConfig, ol
 }
 
 func TestBadPayloadDoesNotDiscreditCanary(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := &rollout{t: t, store: memstore.New(nil)}

@@ -53,6 +53,7 @@ func (r *rollout) drain(config rheo.GroupConfig, types ...string) {
 }
 
 func TestRouteWaitsOncePerType(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	plays := make(map[string]func(r *rollout))
 	for _, way := range []string{"consumer", "batches", "receiver"} {

@@ -77,6 +77,7 @@ func (s *mutedStore) SaveHeartbeat(ctx context.Context, id int64, value string) 
 }
 
 func TestRollbackOfFirstFilter(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	plays := map[string]func(r *rollout){
 		"a rolling rollback": func(r *rollout) {
@@ -166,6 +167,7 @@ func TestRollbackOfFirstFilter(t *testing.T) {
 }
 
 func TestFilterThatStays(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	program, operator := rheo.Options{}, rheo.Options{IsOperator: true}
 	revised := rheo.GroupConfig{Filter: withTypes("a"), Revision: 1}
@@ -239,6 +241,7 @@ func TestFilterThatStays(t *testing.T) {
 }
 
 func TestRunWaitsForFirstFilterOncePerHour(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		r := &rollout{t: t, store: memstore.New(nil)}

@@ -255,6 +255,7 @@ func checkTimeIsCheap(t *testing.T, s *searchedStore, stream *rheo.Stream) {
 }
 
 func TestAppendsMakeTimeCheap(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	s := &searchedStore{Store: memstore.New(nil)}
 	stream, _ := fillLog(t, s, []int{longLog}, withOutliers)
@@ -262,6 +263,7 @@ func TestAppendsMakeTimeCheap(t *testing.T) {
 }
 
 func TestOneSearchMakesTimeCheapInAnOldLog(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	s := &searchedStore{Store: memstore.New(nil), isOldRelease: true}
 	stream, _ := fillLog(t, s, []int{longLog}, withOutliers)
@@ -272,6 +274,7 @@ func TestOneSearchMakesTimeCheapInAnOldLog(t *testing.T) {
 }
 
 func TestConsumersMakeTimeCheapInAnOldLog(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := &searchedStore{Store: memstore.New(nil), isOldRelease: true}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store/memstore"
 )
 
@@ -80,6 +81,7 @@ func (s *traceShop) checkTrace(text string, options *rheo.TraceOptions, wantIDs,
 }
 
 func TestTraceSaysWhatItHasNotSearched(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		s := newTraceShop(t)
@@ -235,6 +237,7 @@ func TestTraceOfGroupWithoutHistory(t *testing.T) {
 // Both streams number their events, so each ID exists twice. Some events have hundreds of effects. The trace of any
 // event must have each of its causes and effects in the right place, count the siblings, and show nothing foreign.
 func TestTraceFollowsItsEvent(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for seed := range uint64(4) {
 		random := rand.New(rand.NewPCG(seed, 0))

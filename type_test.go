@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/rheotest"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -201,6 +202,7 @@ func TestFilterForListsEachVersionOnce(t *testing.T) {
 }
 
 func TestFilterForSurvivesRestartOfOldVersion(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		added    rheo.TypeHandler

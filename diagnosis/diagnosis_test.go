@@ -11,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // The incidents of internal/tests/incidents test the diagnosis with real consumers. These tests have the states that are hard to stage.
@@ -72,6 +73,7 @@ func TestDiagnose(t *testing.T) {
 
 // TestKeepsUpNeedsEvidence states for random groups that one with a growing backlog never keeps up, and that only a backlog of unknown cause lacks advice.
 func TestKeepsUpNeedsEvidence(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2))
 	number := func() int64 { return random.Int64N(1 << random.IntN(20)) }

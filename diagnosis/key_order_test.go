@@ -8,6 +8,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // findBacklog gives ten handlers a backlog of one key, which takes 25 minutes in order, and returns its finding.
@@ -41,6 +42,7 @@ func (s *service) expectUnfinished(after time.Duration, least, most int64) {
 }
 
 func TestKeyOrderLeavesHandlersIdle(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	simulate(t, "if nobody chose the ordering, a command clears the backlog sooner", plain, func(s *service) {
 		s.useDefaultOrdering()

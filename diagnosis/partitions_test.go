@@ -5,9 +5,11 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 func TestKeyStopsItsPartition(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	ordered := rheo.GroupConfig{Ordering: rheo.OrderingPartition}
 	const stopped = `"verdict_text":"All keys in partition `
@@ -31,6 +33,7 @@ func TestKeyStopsItsPartition(t *testing.T) {
 }
 
 func TestNoAttemptLimitIsPromised(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	simulate(t, "an event without a handler", plain, func(s *service) {
 		s.add(1, "acme")

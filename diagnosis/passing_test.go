@@ -24,6 +24,7 @@ var _ store.Notifier = pollingStore{}
 func (pollingStore) Notify(string) (hints <-chan struct{}, stop func()) { return nil, func() {} }
 
 func TestEventsOfOtherTypesAreNoWork(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		age     time.Duration // of the other events

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 func (s *service) find(cause diagnosis.Cause) diagnosis.Finding {
@@ -63,6 +64,7 @@ func withLongBackoff(config rheo.GroupConfig) rheo.GroupConfig {
 }
 
 func TestAdviceForPausedFailuresWorks(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		config rheo.GroupConfig

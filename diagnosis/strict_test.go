@@ -28,6 +28,7 @@ func (s *service) expectNo(report diagnosis.Report, cause diagnosis.Cause) {
 }
 
 func TestVerdictWithStrictOrder(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	const blocked = `"cause":"key_blocked","severity":"warning"`
 	simulate(t, "a blocked key in a quiet group only warns", strict, func(s *service) {

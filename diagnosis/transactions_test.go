@@ -14,6 +14,7 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // emptyDatabase is a database/sql driver that has transactions and nothing else.
@@ -37,6 +38,7 @@ func (s *service) inTx(refusal error, handler rheo.Handler) rheo.Handler {
 }
 
 func TestVerdictOnTransactions(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	simulate(t, "a transaction that never begins", plain, func(s *service) {
 		s.add(50, "")

@@ -195,6 +195,7 @@ var (
 )
 
 func TestVerdictOnCalls(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	simulate(t, "a hanging call is named early, and pages after ten minutes", plain, func(s *service) {
 		s.add(50, "acme")
@@ -403,6 +404,7 @@ func TestTimeline(t *testing.T) {
 }
 
 func TestVerdictOnGrowth(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	simulate(t, "first waits of events with old timestamps", plain, func(s *service) {
 		s.running.Go(func() {
@@ -442,6 +444,7 @@ func TestVerdictOnGrowth(t *testing.T) {
 var oneHandler = &rheo.ConsumerOptions{Concurrency: 1}
 
 func TestOverloadInBursts(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, period := range []time.Duration{6 * time.Minute, 7 * time.Minute, 10 * time.Minute} {
 		for _, groupAge := range []time.Duration{0, 5 * time.Minute} {
@@ -465,6 +468,7 @@ func TestOverloadInBursts(t *testing.T) {
 }
 
 func TestLongCallsThatEndTogether(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	simulate(t, "an import that shrinks in steps is no growth", plain, func(s *service) {
 		s.add(50, "")
@@ -516,6 +520,7 @@ func TestGrowthBetweenDrains(t *testing.T) {
 }
 
 func TestVerdictIsSteady(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	failSlowly := take(20*time.Second, errors.New("the service is down"))
 	simulate(t, "a restart does not end an outage", plain, func(s *service) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -95,6 +96,7 @@ func TestTransactionsAreFinishedInBatches(t *testing.T) {
 
 // Ten handlers need 0.6 s for these events. If the settler lingered although its leases use up MaxInFlight, they would need 6 s.
 func TestSmallMaxInFlightEndsLingering(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		b.append(numbered("e", 3000)...)

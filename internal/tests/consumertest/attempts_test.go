@@ -41,6 +41,7 @@ func TestBackoffStartsAgainAfterContinue(t *testing.T) {
 
 // Twenty steps fail once each, and then the service is down for half an hour.
 func TestLastAttemptOfStepsWaitsLong(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withConfig(t, 1, rheo.GroupConfig{MaxAttempts: 25}, func(b *testbed) {
 		b.append("export")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -93,6 +94,7 @@ func TestBatchGrowsWhileHandlersAreBusy(t *testing.T) {
 
 // A full batch does not wait for a timer, also if MaxInFlight leaves only just enough room.
 func TestFullBatchesDoNotWait(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, test := range []struct{ concurrency, size, inFlight int }{{1, 1, 1}, {1, 10, 10}, {4, 10, 15}, {10, 100, 0}, {1, 1000, 1000}} {
 		withConfig(t, 2, rheo.GroupConfig{}, func(b *testbed) {
@@ -355,6 +357,7 @@ func TestOrderedBatchesAreNotSplit(t *testing.T) {
 
 // If one event makes each of its batches fail, the other events fail only once, because each comes alone after that.
 func TestOneEventFailsItsBatches(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, ordering := range []rheo.Ordering{rheo.OrderingNone, rheo.OrderingPartition} {
 		config := rheo.GroupConfig{Ordering: ordering, MaxAttempts: 5}

@@ -181,6 +181,7 @@ func TestHealthyEventsOvertakeSlowKey(t *testing.T) {
 
 // A slow key's backlog is deferred so that the consumer can reach other keys, but not over and over.
 func TestSlowBacklogIsSeldomDeferred(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		const rounds, takes = 100, 2 * time.Second
@@ -230,6 +231,7 @@ func TestLongJobsAreNotSlow(t *testing.T) {
 }
 
 func TestHangingKeyCostsABacklogLittle(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		s := &slowService{takes: 5 * time.Second, err: errHandler}
@@ -337,6 +339,7 @@ func TestSingleSlowFailureKeepsItsBackoff(t *testing.T) {
 
 // A large key stays down. Its events are seldom fetched, and do not hide the recovery of a small key.
 func TestSmallKeyRecoversBesideLargeBacklog(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		const backlog = 3000
@@ -368,6 +371,7 @@ func TestSmallKeyRecoversBesideLargeBacklog(t *testing.T) {
 
 // Healthy customers have a few events each, between the many of failing ones. They are not left in the backlog.
 func TestRareKeysInsideBacklog(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		for i := range 10 {
@@ -385,6 +389,7 @@ func TestRareKeysInsideBacklog(t *testing.T) {
 
 // A key has been failing for an hour while other events succeed, so its backlog should become dead letters sooner.
 func TestRetryBudgetGrowsAfterAnHour(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withConfig(t, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {
 		b.timing.PollInterval = time.Minute

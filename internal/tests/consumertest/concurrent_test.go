@@ -78,6 +78,7 @@ func TestBacklogUsesMaxConcurrentAcrossNetwork(t *testing.T) {
 
 // On MongoDB, a fetch from the queues of keys needs a dozen round trips.
 func TestBacklogUsesMaxConcurrentDespiteSlowFetches(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, processes := range []int{1, 3} {
 		withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: 5, Ordering: rheo.OrderingKey}, func(b *testbed) {
@@ -96,6 +97,7 @@ func TestBacklogUsesMaxConcurrentDespiteSlowFetches(t *testing.T) {
 
 // A prefetched batch blocks its partition, so a deep prefetch would leave the other processes without work.
 func TestOrderedBatchesLeavePartitionsToOtherProcesses(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	const (
 		limit = 4
@@ -140,6 +142,7 @@ func TestKeysTakeTurnsUnderMaxConcurrent(t *testing.T) {
 
 // Places change hands between single events, and must be there for the next one.
 func TestSingleEventsBeginSoonUnderMaxConcurrent(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, limit := range []int{1, 5} {
 		withConfig(t, 1, rheo.GroupConfig{MaxConcurrent: limit}, func(b *testbed) {
@@ -155,6 +158,7 @@ func TestSingleEventsBeginSoonUnderMaxConcurrent(t *testing.T) {
 }
 
 func TestIdleGroupLeasesNoPlaces(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withStore(t, likePostgres, 1, rheo.GroupConfig{MaxConcurrent: 5}, func(b *testbed) {
 		b.appendFor(20, "ann")
@@ -253,6 +257,7 @@ func TestReceivedEventsCountUntilSettled(t *testing.T) {
 }
 
 func TestConsumersOfOwnPartitionsSharePlaces(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withConfig(t, 3, rheo.GroupConfig{MaxConcurrent: 1}, func(b *testbed) {
 		handled := []*calls{newCalls(), newCalls(), newCalls()}

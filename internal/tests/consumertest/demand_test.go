@@ -9,11 +9,13 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
 // A process holds only the events that its slow handlers work on. If the handlers are fast, MaxInFlight limits how many it holds.
 func TestMaxInFlightAndConcurrency(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, test := range []struct {
 		kind                  storeKind
@@ -58,6 +60,7 @@ func TestMaxInFlightAndConcurrency(t *testing.T) {
 
 // The next events are there when a handler returns, also if the store needs some time.
 func TestFetchAhead(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for inFlight, want := range map[int]time.Duration{
 		1: 1000*20*time.Millisecond + 1001*2*10*time.Millisecond, // each event waits for a settle and a fetch
@@ -88,6 +91,7 @@ func TestFetchAhead(t *testing.T) {
 
 // If handlers are fast, each fetch has many events.
 func TestFastHandlersGetLargeBatches(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withConfig(t, 4, rheo.GroupConfig{}, func(b *testbed) {
 		for p := range 4 {
@@ -106,6 +110,7 @@ func TestFastHandlersGetLargeBatches(t *testing.T) {
 
 // No event waits for a timer: as long as there are events, no time passes.
 func TestNoEventWaitsForTimer(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, test := range []struct {
 		events   int

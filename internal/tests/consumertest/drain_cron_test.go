@@ -12,6 +12,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // jobTime is the time until the deadline of a cron job.
@@ -25,6 +26,7 @@ func (b *testbed) runJob(c *rheo.Consumer) (rheo.DrainResult, error) {
 
 // Each hung event may cost two runs before it is known. From then on, each run finishes all healthy events.
 func TestDrainGetsPastHungEvents(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for seed := range uint64(12) {
 		random := rand.New(rand.NewPCG(seed, 0))

@@ -17,6 +17,7 @@ import (
 
 // A cron job gets no second chance until its next run, and its script may treat any failure as an alarm.
 func TestDrainOutlastsBriefRefusals(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for name, config := range map[string]rheo.GroupConfig{
 		"defaults":     {},

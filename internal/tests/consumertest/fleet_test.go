@@ -123,6 +123,7 @@ func workAbout(d time.Duration) { passTime(d/2 + rand.N(d)) }
 
 // Twenty processes get 2,000 live events a second. None prefetches events that the free handlers of another could begin.
 func TestLiveEventsUnderContention(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withPlainStore(t, func(b *testbed) {
 		var mu sync.Mutex
@@ -190,6 +191,7 @@ func TestProcessesThatStartTogetherDoNotTimeOut(t *testing.T) {
 
 // A call waits in the queue for longer than a lease lasts. That is no reason to deliver events again, or to suspect them of crashes.
 func TestLeasesOutlastTheQueue(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withPlainStore(t, func(b *testbed) {
 		const events = 1000

@@ -20,6 +20,7 @@ func failAlways(context.Context, *rheo.Delivery) error { return errHandler }
 // With as many attempts as processes, one healthy process is enough to finish every event. The failures are too few to
 // open a circuit, after which the breaker decides when an event returns.
 func TestRetriesGoToOtherProcesses(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	orderings := []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey, rheo.OrderingPartition}
 	for seed := range uint64(18) {
@@ -101,6 +102,7 @@ func TestRetriesContinueWithoutHealthyPeer(t *testing.T) {
 
 // Each limit allows 150 calls in five minutes, and the broken process has it first.
 func TestBrokenProcessYieldsLimits(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	rate := rheo.Rate{Events: 30, Per: time.Minute}
 	for name, test := range map[string]struct {
@@ -138,6 +140,7 @@ func TestBrokenProcessYieldsLimits(t *testing.T) {
 // Releasing an event makes its process fetch again. Even on a slow store, that fetch must not take the event back, or a
 // peer that only polls would never find it.
 func TestRetriesGoToOtherProcessesOnSlowStore(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for seed := range uint64(24) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -274,6 +277,7 @@ func TestPartlyBrokenProcessHandsOver(t *testing.T) {
 
 // Without notifications, only polls find new events, so a handover must not suspend them for long.
 func TestHandoverDelaysFewPolls(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	config := rheo.GroupConfig{MaxAttempts: 2, MinRetryDelay: 100 * time.Millisecond} // every retry is a last attempt
 	withStore(t, likePostgres, 1, config, func(b *testbed) {
@@ -309,6 +313,7 @@ func TestHandoverDelaysFewPolls(t *testing.T) {
 
 // A process that has yielded the limits gets no calls with which to prove that it works again.
 func TestRecoveredProcessGetsLimitsBack(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for name, config := range map[string]rheo.GroupConfig{
 		"rate":  {Rate: rheo.Rate{Events: 20, Per: time.Second}},

@@ -68,6 +68,7 @@ func (b *testbed) waitForWarnings(n int) {
 
 // Some keys or one type fail. The others go on, and the failing ones cost few calls. Soon after the end, everything is done.
 func TestFailingKeyOrTypeIsHeld(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for name, scene := range map[string]struct {
 		bad   func(int) rheo.Event
@@ -117,6 +118,7 @@ func TestFailingKeyOrTypeIsHeld(t *testing.T) {
 
 // While the group has only the failing key, that is an outage. It ends when another key gets an event.
 func TestPauseBecomesHold(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		o := b.observe()
@@ -212,6 +214,7 @@ func TestAskedDelayIsKept(t *testing.T) {
 
 // An outage begins while many events are held. The consumer finds events to try behind them.
 func TestOutageDuringHold(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		b.appendEach("bad", 3000, withKeys("down", 1))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 const eventsPerCall = 20
@@ -45,6 +46,7 @@ var batchReaders = map[string]func(b *testbed, handle rheo.BatchHandler) (stop f
 
 // One event in a hundred has a key, which is too few to fill a call.
 func TestKeylessBatchesNeedNoMoreFetches(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for name, start := range batchReaders {
 		fetches := make(map[rheo.Ordering]int)

@@ -445,6 +445,7 @@ func (f *limitedFleet) runSteps(steps int) {
 
 // Consumers that share a rate and no partition cannot do each other's work, so none may keep the rate to itself.
 func TestConsumersOfOwnPartitionsShareRate(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withConfig(t, 3, rheo.GroupConfig{Rate: perSecond(10)}, func(b *testbed) {
 		b.store.Inject(faultstore.Delay(2 * time.Millisecond))
@@ -469,6 +470,7 @@ func TestConsumersOfOwnPartitionsShareRate(t *testing.T) {
 
 // Events wait in a process behind a slow one of their key, also in a group without limits.
 func TestPauseReachesPrefetchedEvents(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, key := range []string{wholeGroup, "ann"} {
 		withConfig(t, 1, rheo.GroupConfig{Ordering: rheo.OrderingKey}, func(b *testbed) {

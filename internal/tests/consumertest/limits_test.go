@@ -289,6 +289,7 @@ func TestRateCountsRetriesAndBatchesAndReceivers(t *testing.T) {
 
 // Events that wait for their batch must not add up to more than the burst.
 func TestBatchesKeepRates(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, config := range []rheo.GroupConfig{
 		{Rate: perSecond(10)},
@@ -372,6 +373,7 @@ func TestRateHoldsAfterHandlersWereStuck(t *testing.T) {
 
 // An event whose check was slow must not begin together with the next ones.
 func TestRateHoldsAfterSlowCallOfStore(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withConfig(t, 1, rheo.GroupConfig{Rate: perSecond(10)}, func(b *testbed) {
 		b.appendFor(1000, "ann")
@@ -419,6 +421,7 @@ func TestRateWithSlowStore(t *testing.T) {
 }
 
 func TestRateChangesWithinSeconds(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	hourly, none := rheo.Rate{Events: 1, Per: time.Hour}, rheo.Rate{Events: -1}
 	for name, with := range map[string]func(rheo.Rate) rheo.GroupConfig{
@@ -559,6 +562,7 @@ func TestRunAfterLimitsRemovesNoRecords(t *testing.T) {
 }
 
 func TestGroupWithoutLimitsMakesNoCallsForThem(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		var hasThrottled atomic.Bool
@@ -656,6 +660,7 @@ func TestThrottleAgainAndAgain(t *testing.T) {
 }
 
 func TestResumeEndsThrottle(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, key := range []string{"busy", ""} {
 		withGroup(t, func(b *testbed) {
@@ -801,6 +806,7 @@ func TestNoEventGoesWhileItsRateCannotBeChecked(t *testing.T) {
 
 // Tries and suspects are calls of the handler, too.
 func TestRateBesideHoldsAndSuspects(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withConfig(t, 1, rheo.GroupConfig{Rate: perSecond(10)}, func(b *testbed) {
 		b.appendFor(100, "down")

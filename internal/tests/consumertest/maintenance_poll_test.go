@@ -10,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -36,6 +37,7 @@ func (s *dueStore) FindDue(ctx context.Context, groups []store.GroupName) (due [
 
 // Two hundred groups wait for events. The client looks for all of them with one call each second, and an event is still handled soon.
 func TestIdleGroupsShareOneLook(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const groups = 200

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -117,6 +118,7 @@ func (p *tenants) expectAllHandled(within time.Duration) {
 }
 
 func TestQuietGroupsArePolledInTurns(t *testing.T) {
+	tier.SlowWithRace(t)
 	withTenants(t, func(p *tenants) {
 		p.store.asked.Store(0)
 		time.Sleep(time.Minute)
@@ -150,6 +152,7 @@ func TestGroupsArePolledWithoutNotifications(t *testing.T) {
 
 // Another process has leased an event of each stream, and has ended.
 func TestGroupsWithUnfinishedEventsArePolled(t *testing.T) {
+	tier.SlowWithRace(t)
 	withTenants(t, func(p *tenants) {
 		p.appendToAll()
 		for i := range tenantCount {

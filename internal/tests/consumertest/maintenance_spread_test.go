@@ -54,6 +54,7 @@ func TestIdleGroupsSkipOneAfterAnother(t *testing.T) {
 
 // Three processes that poll a third of a second apart find an expired lease within that time, however busy the stream is.
 func TestSpreadDelaysNoExpiredLease(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, perSecond := range []int{3, 50} {
 		withStore(t, likePostgres, 1, rheo.GroupConfig{}, func(b *testbed) {

@@ -93,6 +93,7 @@ func (s *limitedStream) appendFor(seconds, perSecond int) int64 {
 
 // At its first pace, retention would remove 400 events a second.
 func TestRetentionWorksHarderWhileItIsBehind(t *testing.T) {
+	tier.SlowWithRace(t)
 	withLimitedStream(t, func(s *limitedStream) {
 		s.startProcess(s.Context(), 500*time.Millisecond)
 		s.appendFor(30, 2000)

@@ -11,10 +11,12 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // Whatever happens to the connection for 12 seconds, each event is handled once, and its result is stored.
 func TestHandledOnceDespiteOutage(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	results := []faultstore.Op{faultstore.Settle, faultstore.Renew} // if the reply to a fetch is lost, its events come later, but once
 	for name, test := range map[string]struct {

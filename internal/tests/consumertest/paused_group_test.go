@@ -3,9 +3,12 @@ package consumertest
 import (
 	"testing"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 func TestConsumersWaitWhileTheGroupIsPaused(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		run := b.start(newBlocked(time.Minute).handle, nil)

@@ -6,12 +6,14 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 func finishEvent(context.Context, *rheo.Delivery) error { return nil }
 
 // A consumer reaches its limit and does not exceed it, also after an idle hour. Waiting events stay in the store.
 func TestRateLimit(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for _, rate := range []float64{0.5, 7, 200} {
 		withGroup(t, func(b *testbed) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/storeparts"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -60,6 +61,7 @@ func (s *narrowStore) Fetch(ctx context.Context, r store.FetchRequest) ([]*rheo.
 
 // One call of each consumer takes 8 seconds in all, and a call may take 3.
 func TestManyIdleConsumersDoNotTimeOut(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const consumers = 200

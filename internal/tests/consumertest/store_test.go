@@ -12,6 +12,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -190,6 +191,7 @@ func TestHintDuringFetch(t *testing.T) {
 
 // The loop that fetches always notices that there is room. Without hints and polls, all events are handled at once.
 func TestRoomIsNoticed(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for n := 1; n <= 12; n++ {
 		withGroup(t, func(b *testbed) {

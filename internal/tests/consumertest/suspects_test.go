@@ -235,6 +235,7 @@ func TestSlowSuspect(t *testing.T) {
 
 // Receive returns a suspect without other events, and waits until the process has made room.
 func TestReceiveSuspects(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		b.append(numbered("s", 3)...)
@@ -293,6 +294,7 @@ func TestSuspectsTakeTurnsWithOtherWork(t *testing.T) {
 
 // Two processes find slow suspects at the same time. One of them always goes on with the other events.
 func TestSuspectsDoNotStopAllProcesses(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		_, err := b.direct.Stream().EnsureGroup(t.Context(), "another", nil)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 )
 
 // When HandlerTimeout is over, the context of the handler ends. An error that the handler returns then counts as an attempt, and its
@@ -151,6 +152,7 @@ func TestEventsBehindHangingHandler(t *testing.T) {
 // A handler needs 10 minutes, and the process is replaced 70 times before it gets them. That costs the event no attempt, whether the
 // handler returns when its context ends or not, and for each kind of error.
 func TestDeploysCostNoAttempt(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	wait := func(ctx context.Context, most time.Duration) error {
 		select {

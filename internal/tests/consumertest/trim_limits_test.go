@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/memstore"
 )
@@ -181,6 +182,7 @@ func (s *finishedCopies) Trim(ctx context.Context, r store.TrimRequest) (int64, 
 }
 
 func TestEveryFinishedCopyIsRemoved(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for name, trim := range map[string]func(*memoryStream){
 		"Trim": func(s *memoryStream) { s.must(s.Trim(s.t.Context())) },

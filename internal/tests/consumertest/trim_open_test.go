@@ -153,6 +153,7 @@ func TestTrimPassesABurstThatIsLongerThanAList(t *testing.T) {
 // Two groups have open events in stretches of random density. A trim must copy at most a tenth of each stretch that leads up to its end, and no
 // later end may be as good.
 func TestTrimCopiesAtMostOneEventInTen(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for seed := range uint64(30) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

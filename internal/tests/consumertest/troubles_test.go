@@ -158,6 +158,7 @@ func stopAll(runs []*running) {
 
 // A consumer keeps a few deferred events leased for its next probes. If it stops, they are still deferred for the next process.
 func TestStopKeepsEventsDeferred(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		b.appendEach("bad", 100, withKeys("down", 100))
@@ -243,6 +244,7 @@ func TestOutageSharedByManyProcesses(t *testing.T) {
 
 // Alice's key is held, and then Bob's fails, too, so that nothing works. When Alice recovers, her events do not wait for Bob.
 func TestKeyRecoversWhileAnotherFails(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		start := time.Now()
@@ -270,6 +272,7 @@ func TestKeyRecoversWhileAnotherFails(t *testing.T) {
 
 // An operator ends the wait of held events, and they are handled at once.
 func TestRetryNowEndsHold(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		b.appendEach("bad", 500, withKeys("down", 500))
@@ -325,6 +328,7 @@ func (s plainStore) Capabilities() store.Capabilities {
 
 // With a store that cannot wake events, healthy ones go on all the same, and the others come within half an hour of the trouble's end.
 func TestHoldsWithPlainStore(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		b.appendEach("bad", 2000, withKeys("down", 1))
@@ -390,6 +394,7 @@ func TestBadEventsAfterOutage(t *testing.T) {
 
 // Every call of one process fails, and much faster than the other one works. That must delay neither live events nor a backlog for long.
 func TestBrokenProcessLetsOthersGoFirst(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for name, test := range map[string]struct {
 		appends, each int

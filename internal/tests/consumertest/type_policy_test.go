@@ -81,6 +81,7 @@ func (b *testbed) policyWarnings() []string {
 }
 
 func TestTypePolicyCountsEachKindOfFailure(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	for reason, handler := range map[string]rheo.Handler{
 		"disk full": failJob,
@@ -182,6 +183,7 @@ func TestTypePolicyWithSnoozesAndSteps(t *testing.T) {
 }
 
 func TestTypePolicyChoosesTheRetryDelay(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	withGroup(t, func(b *testbed) {
 		calls := newCalls()
@@ -462,6 +464,7 @@ func TestFailingOnLastFailureIsLogged(t *testing.T) {
 }
 
 func TestTypePolicyLeavesUndecodableEventsToNewerVersion(t *testing.T) {
+	tier.SlowWithRace(t)
 	t.Parallel()
 	newExport := rheo.NewType[string]("export")
 	for _, groupAttempts := range []int{1, 25} {
