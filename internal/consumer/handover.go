@@ -110,20 +110,20 @@ func (f *failures) mayBeAtFault(l *lease.Lease, maxAttempts int) bool {
 	return lacksSuccess || keepsFailing || l.Event.Attempt == maxAttempts
 }
 
-// offer reports whether it is still a peer's turn to make this attempt at a failed event, and records the handover.
-func (f *failures) offer(l *lease.Lease, peers int, headStart time.Duration) bool {
+// offer returns how much longer it is a peer's turn to make this attempt at a failed event, and records the handover.
+func (f *failures) offer(l *lease.Lease, peers int, headStart time.Duration) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	event, ok := f.events[l.Place()]
 	if !ok || l.Event.Attempt > event.failedAttempt+peers {
-		return false
+		return 0
 	}
 	if event.offeredAttempt != l.Event.Attempt {
 		event.offeredAttempt = l.Event.Attempt
 		event.offeredAt = time.Now()
 		f.events[l.Place()] = event
 	}
-	return time.Since(event.offeredAt) < headStart
+	return max(headStart-time.Since(event.offeredAt), 0)
 }
 
 // planRelease returns the delay for a handover. Every release makes this process fetch again, so the delay must outlast
@@ -177,13 +177,19 @@ func (r *Run) handOverRetries(ctx context.Context, batches [][]*lease.Lease) [][
 	kept := batches[:0]
 	for _, batch := range batches {
 		first := batch[0]
-		isForPeer := !first.Token.Alone && r.failures.mayBeAtFault(first, maxAttempts)
-		if !isForPeer || !r.failures.offer(first, r.countPeers(ctx), r.headStart()) {
+		var peersTime time.Duration
+		if !first.Token.Alone && r.failures.mayBeAtFault(first, maxAttempts) {
+			peersTime = r.failures.offer(first, r.countPeers(ctx), r.headStart())
+		}
+		if peersTime == 0 {
 			kept = append(kept, batch)
 			continue
 		}
 		if first.GiveBack() {
 			delay := r.failures.planRelease(r.pace.FetchTime(), r.peerPoll())
+			if delay >= peersTime { // the fetch at the end of the head start would come too early
+				r.retries.add(delay)
+			}
 			decision := lease.Decision{Outcome: store.Release, Delay: delay, IsHandover: true, IsDeferred: first.Token.WasHeld}
 			r.leases.Submit(lease.Settlement{Lease: first, Decision: decision})
 		}
