@@ -64,6 +64,7 @@ func (o breakerOwner) ReadProgress(ctx context.Context) (breaker.Progress, error
 	fetchedNotAcked := info.Retrying + info.InFlight + info.DeadLetters
 	return breaker.Progress{
 		Waiting: failedOrDeferred, Behind: info.Behind, InFlight: info.InFlight, Open: fetchedNotAcked, Peers: o.run.countPeers(ctx),
+		IsOrdered: o.run.hasOrdering(),
 	}, nil
 }
 

@@ -39,6 +39,8 @@ type Progress struct {
 	InFlight int64
 	Open     int64 // fetched events that haven't succeeded: waiting, in flight or dead-lettered
 	Peers    int   // other processes that run the group
+
+	IsOrdered bool // by key or by partition
 }
 
 // backlog is what this process knows about the group's deferred events. The breaker's lock guards it.
@@ -178,6 +180,8 @@ func (b *Breaker) pollIfDue(ctx context.Context) {
 	if hasOnlyFailed && progress.Open < l.polled.Open {
 		l.othersWorkedAt = l.polledAt
 	}
+	// Woken events also count as behind, but only until they are fetched, so one poll proves nothing.
+	b.circuits.BlocksKeys = progress.IsOrdered && progress.Behind > 0 && l.polled.Behind > 0
 	l.polled = progress
 	l.deferredNew = 0
 	l.deferredAgain = 0

@@ -153,6 +153,7 @@ func TestSuccessesWithoutServiceReleaseNoRetries(t *testing.T) {
 		"one attempt":         {rheo.GroupConfig{MaxAttempts: 1}, 1, errHandler},
 		"two attempts":        {rheo.GroupConfig{MaxAttempts: 2}, 1, errHandler},
 		"three attempts":      {rheo.GroupConfig{MaxAttempts: 3}, 1, errHandler},
+		"ordered":             {rheo.GroupConfig{MaxAttempts: 3, Ordering: rheo.OrderingKey}, 1, errHandler},
 		"many types":          {rheo.GroupConfig{MaxAttempts: 3}, 30, errHandler},
 		"the handler's delay": {rheo.GroupConfig{}, 1, rheo.RetryAfter(time.Second, errHandler)},
 		"a long delay":        {rheo.GroupConfig{}, 1, rheo.RetryAfter(200*time.Second, errHandler)},
@@ -188,6 +189,32 @@ func TestSuccessesWithoutServiceReleaseNoRetries(t *testing.T) {
 				}
 				b.passUntil(&done, events-skipped-dead, 4*time.Minute)
 			})
+		})
+	}
+}
+
+// A burst of mostly bad events blocks nearly every key, so hardly any healthy event can show that the service is up.
+func TestBadEventsFreeTheirKeys(t *testing.T) {
+	t.Parallel()
+	for _, attempts := range []int{1, 3} {
+		withConfig(t, 1, rheo.GroupConfig{Ordering: rheo.OrderingKey, MaxAttempts: attempts}, func(b *testbed) {
+			const keys = 100
+			b.appendEach("burst", keys, func(i int) rheo.Event { return rheo.Event{Key: fmt.Sprint(i), Type: "burst"} })
+			var later atomic.Int64
+			run := b.start(func(_ context.Context, d *rheo.Delivery) error {
+				passTime(20 * time.Millisecond)
+				switch {
+				case d.Type == "later":
+					later.Add(1)
+				case d.Sequence%25 != 0:
+					return errHandler
+				}
+				return nil
+			}, nil)
+			defer run.stop()
+			b.pass(10 * time.Second)
+			b.appendEach("later", keys, func(i int) rheo.Event { return rheo.Event{Key: fmt.Sprint(i), Type: "later"} })
+			b.passUntil(&later, keys, 10*time.Minute)
 		})
 	}
 }

@@ -12,6 +12,9 @@ import (
 // Events that keep failing after a proof therefore get a circuit for their retries alone. It weighs failed first
 // attempts against successful ones, so that an occasional success doesn't close it. One successful retry does, because
 // that event has needed the service before.
+//
+// That circuit doesn't apply while events are waiting behind their key's failed one. They may be healthy, and holding
+// them up would also keep their successes from closing the circuit (TestBadEventsFreeTheirKeys).
 
 // balance compares the results of the first attempts of one type, or of all events.
 type balance struct {
@@ -56,6 +59,9 @@ func (b *balance) endIncident() {
 
 // findOpenRetries returns the open circuit that a type's retries have to wait for, or nil.
 func (all *Circuits) findOpenRetries(eventType string) *Circuit {
+	if all.BlocksKeys {
+		return nil
+	}
 	if a := all.allowances[eventType]; a != nil && a.balance.retries.State == Open {
 		return &a.balance.retries
 	}

@@ -53,6 +53,9 @@ type Circuits struct {
 	// After a slow call, they count as slow until quickCallsNeeded of them have been handled quickly.
 	quickCallsNeeded int
 
+	// BlocksKeys is true while events are waiting behind earlier ones of their key (balance.go).
+	BlocksKeys bool
+
 	provenAt   time.Time             // when a success last proved that the service is up (allowance.go)
 	allowances map[string]*allowance // by event type
 	balance    balance               // of all events (balance.go)
