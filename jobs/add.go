@@ -21,7 +21,7 @@ import (
 
 // newJob is a job that has been validated.
 type newJob struct {
-	queue     *queue
+	class     *class
 	id        string
 	batchID   string
 	event     rheo.Event
@@ -31,10 +31,10 @@ type newJob struct {
 }
 
 // prepareJobs makes the jobs members of a batch, unless batchID is empty.
-func (c *classes) prepareJobs(requests []Request, batchID string) (jobs []*newJob, err error) {
+func (q *queue) prepareJobs(requests []Request, batchID string) (jobs []*newJob, err error) {
 	jobs = make([]*newJob, len(requests))
 	for i := range requests {
-		jobs[i], err = c.prepareJob(&requests[i], batchID)
+		jobs[i], err = q.prepareJob(&requests[i], batchID)
 		if err != nil {
 			return nil, fmt.Errorf("job %d of %d: %w", i+1, len(requests), err)
 		}
@@ -42,7 +42,7 @@ func (c *classes) prepareJobs(requests []Request, batchID string) (jobs []*newJo
 	return jobs, nil
 }
 
-func (c *classes) prepareJob(request *Request, batchID string) (job *newJob, err error) {
+func (q *queue) prepareJob(request *Request, batchID string) (job *newJob, err error) {
 	if request.Event.ID != "" {
 		return nil, errkind.Invalidf("event", "has the ID %q, but Insert chooses its own; "+
 			"to run a job once for each ID, pass the event to the stream's Append or Schedule", request.Event.ID)
@@ -50,14 +50,14 @@ func (c *classes) prepareJob(request *Request, batchID string) (job *newJob, err
 	now := time.Now()
 	job = &newJob{batchID: batchID, runAt: now, isDelayed: request.At.After(now), hasTime: !request.Event.Timestamp.IsZero()}
 	job.event = withEntry(request.Event, batchEntry, batchID) // the user may have copied a member's metadata
-	job.queue, err = c.choose(&job.event)
+	job.class, err = q.choose(&job.event)
 	if err != nil {
 		return nil, err
 	}
 	if job.isDelayed {
 		job.runAt = request.At
 	}
-	stream := job.queue.stream
+	stream := job.class.stream
 	job.event.ID = jobtable.NewEventID(stream.Name(), now)
 	job.id = jobtable.JobID(stream.Name(), job.event.ID)
 	if !job.hasTime {
@@ -69,7 +69,7 @@ func (c *classes) prepareJob(request *Request, batchID string) (job *newJob, err
 func (j *newJob) isWaiting() bool { return j.batchID == j.id }
 
 func (j *newJob) newRow(stream *jobtable.Stream) *jobtable.Row {
-	row := j.queue.table.NewRow(stream, j.queue.group.Name(), j.id, (*match.Event)(&j.event), j.runAt)
+	row := j.class.table.NewRow(stream, j.class.group.Name(), j.id, (*match.Event)(&j.event), j.runAt)
 	row.BatchID = j.batchID
 	if j.isWaiting() {
 		row.Status = jobtable.Waiting
@@ -79,15 +79,15 @@ func (j *newJob) newRow(stream *jobtable.Stream) *jobtable.Row {
 
 // addJobs takes at least one job, and all must be of the same table.
 func addJobs(ctx context.Context, tx jobtable.Tx, jobs []*newJob) ([]Inserted, error) {
-	streams := make(map[*queue]*jobtable.Stream)
+	streams := make(map[*class]*jobtable.Stream)
 	for _, job := range jobs {
-		streams[job.queue] = job.queue.known.Load()
+		streams[job.class] = job.class.known.Load()
 	}
 	inserted, err := addRows(ctx, tx, jobs, streams)
 	if errors.Is(err, jobtable.ErrStreamChanged) {
 		removeRows(ctx, tx, jobs)
-		for q := range streams {
-			streams[q], err = q.followRecreation(ctx, tx)
+		for c := range streams {
+			streams[c], err = c.followRecreation(ctx, tx)
 			if err != nil {
 				return nil, err
 			}
@@ -110,15 +110,15 @@ func removeRows(ctx context.Context, tx jobtable.Tx, jobs []*newJob) {
 	for i, job := range jobs {
 		ids[i] = job.id
 	}
-	_ = jobs[0].queue.table.Remove(ctx, tx, ids)
+	_ = jobs[0].class.table.Remove(ctx, tx, ids)
 }
 
-func addRows(ctx context.Context, tx jobtable.Tx, jobs []*newJob, streams map[*queue]*jobtable.Stream) ([]Inserted, error) {
+func addRows(ctx context.Context, tx jobtable.Tx, jobs []*newJob, streams map[*class]*jobtable.Stream) ([]Inserted, error) {
 	var rows []*jobtable.Row
 	rowOfJob := make([]int, len(jobs)) // twins in the same call share a row
 	rowOfKey := make(map[string]int)
 	for i, job := range jobs {
-		row := job.newRow(streams[job.queue])
+		row := job.newRow(streams[job.class])
 		index, hasTwin := rowOfKey[row.UniqueKey]
 		if !hasTwin {
 			index = len(rows)
@@ -129,7 +129,7 @@ func addRows(ctx context.Context, tx jobtable.Tx, jobs []*newJob, streams map[*q
 		}
 		rowOfJob[i] = index
 	}
-	ids, err := jobs[0].queue.table.InsertAll(ctx, tx, rows)
+	ids, err := jobs[0].class.table.InsertAll(ctx, tx, rows)
 	if err != nil {
 		return nil, err
 	}
@@ -147,13 +147,13 @@ type newIDsTx struct{ rheo.Tx }
 func (newIDsTx) MarkNewIDs() {}
 
 func publishNew(ctx context.Context, tx jobtable.Tx, jobs []*newJob, inserted []Inserted) error {
-	var queues []*queue
-	due := make(map[*queue][]rheo.Event)
-	delayed := make(map[*queue][]rheo.ScheduledEvent)
+	var classes []*class
+	due := make(map[*class][]rheo.Event)
+	delayed := make(map[*class][]rheo.ScheduledEvent)
 	for i, job := range jobs {
-		q := job.queue
-		if !slices.Contains(queues, q) {
-			queues = append(queues, q)
+		c := job.class
+		if !slices.Contains(classes, c) {
+			classes = append(classes, c)
 		}
 		switch {
 		case !inserted[i].IsNew, job.isWaiting():
@@ -162,20 +162,20 @@ func publishNew(ctx context.Context, tx jobtable.Tx, jobs []*newJob, inserted []
 			if !job.hasTime {
 				scheduled.Timestamp = time.Time{} // the time of the append
 			}
-			delayed[q] = append(delayed[q], scheduled)
+			delayed[c] = append(delayed[c], scheduled)
 		default:
-			due[q] = append(due[q], job.event)
+			due[c] = append(due[c], job.event)
 		}
 	}
 	marked := newIDsTx{tx.(rheo.Tx)}
-	for _, q := range queues {
-		for events := range splitScheduled(delayed[q]) {
-			if err := q.stream.ScheduleTx(ctx, marked, events...); err != nil {
+	for _, c := range classes {
+		for events := range splitScheduled(delayed[c]) {
+			if err := c.stream.ScheduleTx(ctx, marked, events...); err != nil {
 				return err
 			}
 		}
-		for events := range slices.Chunk(due[q], store.MaxBatch) {
-			if err := q.stream.AppendTx(ctx, marked, events...); err != nil {
+		for events := range slices.Chunk(due[c], store.MaxBatch) {
+			if err := c.stream.AppendTx(ctx, marked, events...); err != nil {
 				return err
 			}
 		}
@@ -204,17 +204,17 @@ func splitScheduled(events []rheo.ScheduledEvent) iter.Seq[[]rheo.ScheduledEvent
 }
 
 // followRecreation returns the stream that now has the queue's name, to which an append would go as well.
-func (q *queue) followRecreation(ctx context.Context, tx jobtable.Tx) (*jobtable.Stream, error) {
-	stream, err := tx.FindStream(ctx, q.stream.Name())
+func (c *class) followRecreation(ctx context.Context, tx jobtable.Tx) (*jobtable.Stream, error) {
+	stream, err := tx.FindStream(ctx, c.stream.Name())
 	if err != nil {
 		return nil, err
 	}
-	if stream.HasQueue(q.table.Name, q.group.Name()) {
-		q.known.Store(stream)
+	if stream.HasQueue(c.table.Name, c.group.Name()) {
+		c.known.Store(stream)
 		return stream, nil
 	}
-	if err := tx.RecordQueue(ctx, stream.Name, q.asRecorded()); err != nil {
+	if err := tx.RecordQueue(ctx, stream.Name, c.asRecorded()); err != nil {
 		return nil, err
 	}
-	return tx.FindStream(ctx, q.stream.Name()) // don't remember the stream, because tx may roll back
+	return tx.FindStream(ctx, c.stream.Name()) // don't remember the stream, because tx may roll back
 }

@@ -61,7 +61,7 @@ const insertBatchAction = "insert a batch"
 // Until it starts, the last job is [Waiting] and has no event. The queue's workers publish it, usually within a second of
 // the last member's end. If you cancel it, the members still run. They have its ID in the metadata entry "rheo_batch".
 func (t *Table[X]) InsertBatch(ctx context.Context, members []Request, last rheo.Event) (id string, memberIDs []string, err error) {
-	jobs, err := t.classes.prepareBatch(members, last)
+	jobs, err := t.queue.prepareBatch(members, last)
 	if err != nil {
 		return "", nil, wrapError(insertBatchAction, err)
 	}
@@ -72,7 +72,7 @@ func (t *Table[X]) InsertBatch(ctx context.Context, members []Request, last rheo
 
 // InsertBatchTx is like [Table.InsertBatch], but runs in your transaction. Roll back if it fails.
 func (t *Table[X]) InsertBatchTx(ctx context.Context, tx X, members []Request, last rheo.Event) (id string, memberIDs []string, err error) {
-	jobs, err := t.classes.prepareBatch(members, last)
+	jobs, err := t.queue.prepareBatch(members, last)
 	if err != nil {
 		return "", nil, wrapError(insertBatchAction, err)
 	}
@@ -82,16 +82,16 @@ func (t *Table[X]) InsertBatchTx(ctx context.Context, tx X, members []Request, l
 }
 
 // prepareBatch returns the members, followed by the last job.
-func (c *classes) prepareBatch(members []Request, last rheo.Event) ([]*newJob, error) {
-	waiting, err := c.prepareJob(&Request{Event: WithBatch(last, Batch{})}, "")
+func (q *queue) prepareBatch(members []Request, last rheo.Event) ([]*newJob, error) {
+	waiting, err := q.prepareJob(&Request{Event: WithBatch(last, Batch{})}, "")
 	if err == nil { // the event must still be valid with the counts that it will get
 		largest := WithBatch(waiting.event, Batch{Succeeded: math.MaxInt32, Failed: math.MaxInt32, Cancelled: math.MaxInt32})
-		err = rheohook.Jobs.PrepareEvent(waiting.queue.stream, &largest)
+		err = rheohook.Jobs.PrepareEvent(waiting.class.stream, &largest)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("the last job: %w", err)
 	}
-	jobs, err := c.prepareJobs(members, waiting.id)
+	jobs, err := q.prepareJobs(members, waiting.id)
 	if err != nil {
 		return nil, err
 	}

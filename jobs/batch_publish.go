@@ -26,7 +26,7 @@ const (
 
 // batchWatcher publishes the finished batches of all classes. It is safe for concurrent use.
 type batchWatcher struct {
-	classes      *classes
+	queue        *queue
 	wake         chan struct{}
 	hasPublished atomic.Bool
 
@@ -34,8 +34,8 @@ type batchWatcher struct {
 	noted map[string]bool // the IDs of last jobs
 }
 
-func newBatchWatcher(classes *classes) *batchWatcher {
-	return &batchWatcher{classes: classes, wake: make(chan struct{}, 1), noted: make(map[string]bool)}
+func newBatchWatcher(queue *queue) *batchWatcher {
+	return &batchWatcher{queue: queue, wake: make(chan struct{}, 1), noted: make(map[string]bool)}
 }
 
 // note asks for a check of the batch with the given last job, and starts the rounds.
@@ -77,16 +77,16 @@ func (w *batchWatcher) keepPublishing(ctx context.Context) error {
 			}
 		}
 		if err != nil {
-			w.classes.byPriority[Normal].warn(ctx, "cannot start the last job of a batch; trying again", err)
+			w.queue.byPriority[Normal].warn(ctx, "cannot start the last job of a batch; trying again", err)
 		}
 		timing.WaitUnlessEnded(batchPause, ctx.Done())
 	}
 }
 
-func (w *batchWatcher) newSweeps() map[*queue]*jobtable.Sweep {
-	sweeps := make(map[*queue]*jobtable.Sweep)
-	for _, q := range w.classes.list() {
-		sweeps[q] = &jobtable.Sweep{Status: jobtable.Waiting}
+func (w *batchWatcher) newSweeps() map[*class]*jobtable.Sweep {
+	sweeps := make(map[*class]*jobtable.Sweep)
+	for _, c := range w.queue.list() {
+		sweeps[c] = &jobtable.Sweep{Status: jobtable.Waiting}
 	}
 	return sweeps
 }
@@ -97,22 +97,22 @@ func (w *batchWatcher) publishAll(ctx context.Context) error {
 		if _, err := w.publishNextPages(ctx, sweeps); err != nil {
 			return err
 		}
-		maps.DeleteFunc(sweeps, func(_ *queue, s *jobtable.Sweep) bool { return s.IsAtStart() })
+		maps.DeleteFunc(sweeps, func(_ *class, s *jobtable.Sweep) bool { return s.IsAtStart() })
 	}
 	return nil
 }
 
-func (w *batchWatcher) publishNextPages(ctx context.Context, sweeps map[*queue]*jobtable.Sweep) (hasWaiting bool, err error) {
+func (w *batchWatcher) publishNextPages(ctx context.Context, sweeps map[*class]*jobtable.Sweep) (hasWaiting bool, err error) {
 	listing, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
 	var ids []string
-	for q, sweep := range sweeps {
-		stream := q.known.Load()
+	for c, sweep := range sweeps {
+		stream := c.known.Load()
 		if stream == nil { // the class doesn't exist
 			continue
 		}
 		hasWaiting = hasWaiting || !sweep.IsAtStart()
-		pages, err := q.table.AdvanceSweeps(listing, stream.ID, jobtable.ListSize, sweep)
+		pages, err := c.table.AdvanceSweeps(listing, stream.ID, jobtable.ListSize, sweep)
 		if err != nil {
 			return false, err
 		}
@@ -127,16 +127,16 @@ func (w *batchWatcher) publishNextPages(ctx context.Context, sweeps map[*queue]*
 func (w *batchWatcher) publishReady(ctx context.Context, ids []string) error {
 	listing, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
-	ready, err := w.classes.byPriority[Normal].table.ListReady(listing, ids)
+	ready, err := w.queue.byPriority[Normal].table.ListReady(listing, ids)
 	if err != nil {
 		return err
 	}
 	for _, r := range ready {
-		q := w.classes.find(r.Stream)
-		if q == nil || q.known.Load() == nil || q.known.Load().ID != r.StreamID {
+		c := w.queue.find(r.Stream)
+		if c == nil || c.known.Load() == nil || c.known.Load().ID != r.StreamID {
 			continue
 		}
-		isReady, publishErr := q.publishWaiting(ctx, r)
+		isReady, publishErr := c.publishWaiting(ctx, r)
 		if isReady { // even if the outcome is unknown, or another process was first
 			w.hasPublished.Store(true)
 		}
@@ -149,21 +149,21 @@ func (w *batchWatcher) publishReady(ctx context.Context, ids []string) error {
 }
 
 // publishWaiting gives a waiting job its event, unless a member has been retried since the row was listed.
-func (q *queue) publishWaiting(ctx context.Context, r *jobtable.Row) (isReady bool, err error) {
+func (c *class) publishWaiting(ctx context.Context, r *jobtable.Row) (isReady bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
-	counts, err := q.table.CountMembers(ctx, r.ID)
+	counts, err := c.table.CountMembers(ctx, r.ID)
 	batch := newBatch(counts)
 	if err != nil || batch.Unfinished > 0 {
 		return false, err
 	}
 	event := WithBatch(rheo.Event(r.Event(1)), batch)
 	event.Timestamp = time.Now()
-	return true, q.pool.RunLocking(ctx, func(ctx context.Context, tx jobtable.Tx) error {
-		isReleased, err := q.table.ReleaseWaiting(ctx, tx, r, event.Metadata, event.Timestamp)
+	return true, c.pool.RunLocking(ctx, func(ctx context.Context, tx jobtable.Tx) error {
+		isReleased, err := c.table.ReleaseWaiting(ctx, tx, r, event.Metadata, event.Timestamp)
 		if err != nil || !isReleased {
 			return err
 		}
-		return q.stream.AppendTx(ctx, newIDsTx{tx.(rheo.Tx)}, event)
+		return c.stream.AppendTx(ctx, newIDsTx{tx.(rheo.Tx)}, event)
 	})
 }

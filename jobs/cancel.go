@@ -22,13 +22,13 @@ var ErrCancelled = errors.New("the job was cancelled")
 // until its handler returns, and if that returns nil, the job has succeeded after all.
 func (t *Table[X]) Cancel(ctx context.Context, id string) (bool, error) {
 	const action = "cancel a job"
-	q := t.queue
-	r, err := q.findRow(ctx, id, jobtable.State)
+	c := t.own
+	r, err := c.findRow(ctx, id, jobtable.State)
 	switch {
 	case err != nil:
 		return false, wrapError(action, err)
 	case r == nil && strings.Contains(id, "/") && jobtable.IsText(id):
-		isCancelled, err := q.cancelAppended(ctx, id)
+		isCancelled, err := c.cancelAppended(ctx, id)
 		return isCancelled, wrapError(action, err)
 	case r == nil || r.StreamID == "":
 		return false, nil
@@ -38,12 +38,12 @@ func (t *Table[X]) Cancel(ctx context.Context, id string) (bool, error) {
 }
 
 // cancelAppended leaves out scheduled events that have no row, because finding them means reading all scheduled events.
-func (q *queue) cancelAppended(ctx context.Context, id string) (bool, error) {
-	sources, err := q.listSources(ctx)
+func (c *class) cancelAppended(ctx context.Context, id string) (bool, error) {
+	sources, err := c.listSources(ctx)
 	if err != nil {
 		return false, err
 	}
-	s, err := newSelection(q.stream.Client(), &Filter{Filter: rheo.Filter{IDs: []string{id}}}, sources, true)
+	s, err := newSelection(c.stream.Client(), &Filter{Filter: rheo.Filter{IDs: []string{id}}}, sources, true)
 	if err != nil {
 		return false, err
 	}
@@ -60,15 +60,15 @@ func (q *queue) cancelAppended(ctx context.Context, id string) (bool, error) {
 // key matches no job. To include appended and scheduled jobs that have no row yet, which takes a search of the log, use
 // [Admin.PlanCancel].
 func (t *Table[X]) CancelKey(ctx context.Context, key string) (bool, error) {
-	changed, err := t.queue.cancelKey(ctx, key)
+	changed, err := t.own.cancelKey(ctx, key)
 	return changed > 0, wrapError("cancel the jobs of a key", err)
 }
 
-func (q *queue) cancelKey(ctx context.Context, key string) (changed int, err error) {
+func (c *class) cancelKey(ctx context.Context, key string) (changed int, err error) {
 	if !jobtable.IsText(key) {
 		return 0, nil
 	}
-	sources, err := q.listSources(ctx)
+	sources, err := c.listSources(ctx)
 	if err != nil {
 		return 0, err
 	}

@@ -19,7 +19,7 @@ import (
 
 // companion is what a table adds to the consumer of one class. It implements [storehook.Companion].
 type companion struct {
-	*queue
+	*class
 	consumer     *rheo.Consumer
 	inPool       *consumer.Class
 	batches      *batchWatcher

@@ -16,7 +16,7 @@ import (
 //
 // Without keys or IDs in the filter, Erase reads all of the stream's rows.
 func (t *Table[X]) Erase(ctx context.Context, filter rheo.Filter) (int64, error) {
-	return rheohook.Jobs.Erase(t.queue.stream, ctx, filter)
+	return rheohook.Jobs.Erase(t.own.stream, ctx, filter)
 }
 
 // EraseKeys is like [Table.Erase] for the jobs that have one of the keys. With no keys it does nothing.

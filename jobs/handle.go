@@ -28,12 +28,12 @@ import (
 func Handle[X, T any](
 	t *Table[X], jobType *rheo.Type[T], work func(context.Context, *rheo.Delivery, T) error, policy rheo.Policy,
 ) rheo.TypeHandler {
-	h := &typeHandler{classes: new(classes), policy: policy}
+	h := &typeHandler{queue: new(queue), policy: policy}
 	if t != nil {
-		h.classes = t.classes
+		h.queue = t.queue
 	}
-	if h.classes.isFromOpen {
-		h.classes.policies.add(&policy)
+	if h.queue.isFromOpen {
+		h.queue.policies.add(&policy)
 	}
 	return jobType.Handle(func(ctx context.Context, d *rheo.Delivery, payload T) error {
 		return h.handle(ctx, d, func(ctx context.Context, d *rheo.Delivery) error { return work(ctx, d, payload) })
@@ -41,8 +41,8 @@ func Handle[X, T any](
 }
 
 type typeHandler struct {
-	classes *classes
-	policy  rheo.Policy
+	queue  *queue
+	policy rheo.Policy
 }
 
 // handle puts the policy inside, so that panics and timeouts reach runJob as errors.
@@ -53,8 +53,8 @@ func (h *typeHandler) handle(ctx context.Context, d *rheo.Delivery, work rheo.Ha
 		state.hasRow.Store(true)
 		state.consumer.fitLimits(d, &policy)
 	}
-	q := h.classes.find(d.Stream)
-	isOwn := q != nil && d.Group == q.group.Name()
+	c := h.queue.find(d.Stream)
+	isOwn := c != nil && d.Group == c.group.Name()
 	switch {
 	case !isOwn && isInConsumer:
 		return fmt.Errorf("%w: the handler is for another queue than the group %q of stream %q; pass jobs.Handle the table that runs it",
@@ -66,10 +66,10 @@ func (h *typeHandler) handle(ctx context.Context, d *rheo.Delivery, work rheo.Ha
 	}
 	awaitPostponed(ctx) // middleware may call us again
 	batchID := d.Metadata[batchEntry]
-	err := q.handleJob(ctx, d, rheohook.Jobs.ApplyPolicy(&policy, work))
+	err := c.handleJob(ctx, d, rheohook.Jobs.ApplyPolicy(&policy, work))
 	if !isInConsumer && batchID != "" { // nobody else would
-		if err := newBatchWatcher(h.classes).publishReady(ctx, []string{batchID}); err != nil {
-			q.warn(ctx, "cannot start the last job of a batch; run the queue with Table.Run, which tries again", err)
+		if err := newBatchWatcher(h.queue).publishReady(ctx, []string{batchID}); err != nil {
+			c.warn(ctx, "cannot start the last job of a batch; run the queue with Table.Run, which tries again", err)
 		}
 	}
 	return err
@@ -77,7 +77,7 @@ func (h *typeHandler) handle(ctx context.Context, d *rheo.Delivery, work rheo.Ha
 
 // run is one call of a job's handler. Its queue is nil if the delivery has no row.
 type run struct {
-	queue    *queue
+	class    *class
 	delivery *rheo.Delivery
 	row      *jobtable.Row // as the start has left it
 	began    time.Time
@@ -101,11 +101,11 @@ type run struct {
 // runKey is the key of the *run in a handler's context.
 type runKey struct{}
 
-func (q *queue) handleJob(ctx context.Context, d *rheo.Delivery, next rheo.Handler) error {
-	row, err := q.startJob(ctx, d)
+func (c *class) handleJob(ctx context.Context, d *rheo.Delivery, next rheo.Handler) error {
+	row, err := c.startJob(ctx, d)
 	switch {
 	case err == nil:
-		return q.runJob(ctx, &run{queue: q, delivery: d, row: row, began: time.Now(), ended: make(chan struct{})}, next)
+		return c.runJob(ctx, &run{class: c, delivery: d, row: row, began: time.Now(), ended: make(chan struct{})}, next)
 	case errors.Is(err, errSkipped):
 		return nil
 	case errors.As(err, new(*twinError)):
@@ -116,7 +116,7 @@ func (q *queue) handleJob(ctx context.Context, d *rheo.Delivery, next rheo.Handl
 		return rheo.Release(cancelInterval)
 	}
 	// The handler hasn't run, so the table's trouble must not cost the job an attempt.
-	q.warn(ctx, "cannot mark a job as running; trying again", err)
+	c.warn(ctx, "cannot mark a job as running; trying again", err)
 	return rheo.Release(time.Second)
 }
 
@@ -124,12 +124,12 @@ func (q *queue) handleJob(ctx context.Context, d *rheo.Delivery, next rheo.Handl
 // row again.
 const rereadDelay = 50 * time.Millisecond
 
-func (q *queue) runJob(ctx context.Context, r *run, next rheo.Handler) error {
+func (c *class) runJob(ctx context.Context, r *run, next rheo.Handler) error {
 	workCtx, cancel := context.WithCancelCause(context.WithValue(ctx, runKey{}, r))
 	defer cancel(nil)
 	r.cancel = cancel
 	r.keepSaving = func(o *jobtable.Outcome) (Status, error) { return r.saveUntilEnd(ctx, o) }
-	r.end = q.watchRun(ctx, r)
+	r.end = c.watchRun(ctx, r)
 	isPostponed := false
 	defer func() {
 		if !isPostponed {
@@ -233,10 +233,10 @@ func (t *Table[X]) CompleteTx(ctx context.Context, tx X) error {
 	if !ok {
 		return wrapError(action, fmt.Errorf("%w: CompleteTx needs the context of a handler from jobs.Handle", rheo.ErrInvalid))
 	}
-	if r.queue == nil {
+	if r.class == nil {
 		return nil
 	}
-	bound, err := rheohook.Jobs.BindTx(r.queue.stream.Client(), ctx, t.txs.Tx(tx))
+	bound, err := rheohook.Jobs.BindTx(r.class.stream.Client(), ctx, t.txs.Tx(tx))
 	if err == nil {
 		err = r.completeIn(ctx, bound)
 	}

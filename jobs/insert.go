@@ -28,7 +28,7 @@ func (t *Table[X]) Insert(ctx context.Context, event rheo.Event, delay time.Dura
 
 // InsertAt is like [Table.Insert], for a job that runs at the given time, or at once if that has passed.
 func (t *Table[X]) InsertAt(ctx context.Context, event rheo.Event, at time.Time) (id string, isNew bool, err error) {
-	job, err := t.classes.prepareJob(&Request{Event: event, At: at}, "")
+	job, err := t.queue.prepareJob(&Request{Event: event, At: at}, "")
 	if err != nil {
 		return "", false, wrapError(insertAction, err)
 	}
@@ -48,7 +48,7 @@ func (t *Table[X]) InsertTx(ctx context.Context, tx X, event rheo.Event, delay t
 
 // InsertAtTx is like [Table.InsertAt], but runs in your transaction, as [Table.InsertTx] does.
 func (t *Table[X]) InsertAtTx(ctx context.Context, tx X, event rheo.Event, at time.Time) (id string, isNew bool, err error) {
-	job, err := t.classes.prepareJob(&Request{Event: event, At: at}, "")
+	job, err := t.queue.prepareJob(&Request{Event: event, At: at}, "")
 	if err != nil {
 		return "", false, wrapError(insertAction, err)
 	}
@@ -79,7 +79,7 @@ type Inserted struct {
 // apart from duplicates, which include those of an earlier request in the list. It writes their rows together, and makes
 // one append for each priority and 10,000 jobs.
 func (t *Table[X]) InsertMany(ctx context.Context, requests []Request) ([]Inserted, error) {
-	jobs, err := t.classes.prepareJobs(requests, "")
+	jobs, err := t.queue.prepareJobs(requests, "")
 	if err != nil || len(jobs) == 0 {
 		return nil, wrapError(insertManyAction, err)
 	}
@@ -90,7 +90,7 @@ func (t *Table[X]) InsertMany(ctx context.Context, requests []Request) ([]Insert
 // InsertManyTx is like [Table.InsertMany], but runs in your transaction, as [Table.InsertTx] does. Roll back if it fails.
 // On MySQL at REPEATABLE READ, inserting hundreds of unique jobs can make unrelated unique jobs wait until you commit.
 func (t *Table[X]) InsertManyTx(ctx context.Context, tx X, requests []Request) ([]Inserted, error) {
-	jobs, err := t.classes.prepareJobs(requests, "")
+	jobs, err := t.queue.prepareJobs(requests, "")
 	if err != nil || len(jobs) == 0 {
 		return nil, wrapError(insertManyAction, err)
 	}
@@ -100,7 +100,7 @@ func (t *Table[X]) InsertManyTx(ctx context.Context, tx X, requests []Request) (
 
 // insert returns the jobs' own IDs along with ErrAmbiguous.
 func (t *Table[X]) insert(ctx context.Context, jobs []*newJob) (inserted []Inserted, err error) {
-	err = t.queue.pool.RunTx(ctx, func(ctx context.Context, tx jobtable.Tx) (err error) {
+	err = t.own.pool.RunTx(ctx, func(ctx context.Context, tx jobtable.Tx) (err error) {
 		inserted, err = addJobs(ctx, tx, jobs)
 		return err
 	})
@@ -117,7 +117,7 @@ func (t *Table[X]) insert(ctx context.Context, jobs []*newJob) (inserted []Inser
 }
 
 func (t *Table[X]) insertTx(ctx context.Context, tx X, jobs []*newJob) ([]Inserted, error) {
-	bound, err := rheohook.Jobs.BindTx(t.queue.stream.Client(), ctx, t.txs.Tx(tx))
+	bound, err := rheohook.Jobs.BindTx(t.own.stream.Client(), ctx, t.txs.Tx(tx))
 	if err != nil {
 		return nil, err
 	}

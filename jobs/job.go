@@ -65,7 +65,7 @@ func describeJob(r *jobtable.Row) Job {
 // Get returns a job. If there is none, the error is both [rheo.ErrNotFound] and [sql.ErrNoRows]. For the job's attempts,
 // use [Admin.Get].
 func (t *Table[X]) Get(ctx context.Context, id string) (Job, error) {
-	r, err := t.queue.findRow(ctx, id, jobtable.Whole)
+	r, err := t.own.findRow(ctx, id, jobtable.Whole)
 	if err == nil && r == nil {
 		err = newNotFoundError(id)
 	}
@@ -80,14 +80,14 @@ func newNotFoundError(id string) error {
 }
 
 // findRow returns nil unless one of this store's streams has the job, or no stream has claimed it.
-func (q *queue) findRow(ctx context.Context, id string, detail jobtable.Detail) (found *jobtable.Row, err error) {
+func (c *class) findRow(ctx context.Context, id string, detail jobtable.Detail) (found *jobtable.Row, err error) {
 	awaitPostponed(ctx)
-	rows, err := q.table.Find(ctx, detail, id)
+	rows, err := c.table.Find(ctx, detail, id)
 	r := rows[id]
-	if r == nil || r.StreamID == q.known.Load().ID || r.StreamID == "" {
+	if r == nil || r.StreamID == c.known.Load().ID || r.StreamID == "" {
 		return r, err
 	}
-	stream, err := q.pool.FindStream(ctx, r.Stream)
+	stream, err := c.pool.FindStream(ctx, r.Stream)
 	switch {
 	case errors.Is(err, rheo.ErrNotFound):
 		return found, nil
@@ -97,7 +97,7 @@ func (q *queue) findRow(ctx context.Context, id string, detail jobtable.Detail) 
 		return r, nil
 	}
 	// Another store has taken the ID, so our job has a suffix.
-	search := jobtable.Search{Sources: []jobtable.Source{{Table: q.table, Stream: stream}}, IDs: []string{id, strings.TrimPrefix(id, r.Stream+"/")}, Detail: detail}
+	search := jobtable.Search{Sources: []jobtable.Source{{Table: c.table, Stream: stream}}, IDs: []string{id, strings.TrimPrefix(id, r.Stream+"/")}, Detail: detail}
 	own, err := search.First(ctx, 1)
 	if len(own) > 0 {
 		found = own[0]
@@ -113,7 +113,7 @@ func (t *Table[X]) List(ctx context.Context, status Status, limit int) ([]Job, e
 		return nil, fmt.Errorf("rheo: %s: %w: the status is %q and the limit is %d; the status must be one of %q, and the limit not negative",
 			action, rheo.ErrInvalid, status, limit, jobtable.Statuses)
 	}
-	sources, err := t.queue.listSources(ctx)
+	sources, err := t.own.listSources(ctx)
 	if err != nil {
 		return nil, wrapError(action, err)
 	}

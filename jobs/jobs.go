@@ -92,18 +92,18 @@ func (o *Options) tableName() string {
 // Queues can share a SQL table. Get, List, Cancel, CancelKey and RemoveOld then cover the jobs of all of those
 // that are in the same store.
 type Table[X any] struct {
-	queue   *queue // that of the normal priority
-	classes *classes
-	txs     rheo.Transactor[X]
+	own   *class // that of the normal priority
+	queue *queue
+	txs   rheo.Transactor[X]
 }
 
-func newTable[X any](q *queue, txs rheo.Transactor[X]) *Table[X] {
-	q.isDeclared = true
-	return &Table[X]{queue: q, classes: &classes{byPriority: map[Priority]*queue{Normal: q}}, txs: txs}
+func newTable[X any](c *class, txs rheo.Transactor[X]) *Table[X] {
+	c.isDeclared = true
+	return &Table[X]{own: c, queue: &queue{byPriority: map[Priority]*class{Normal: c}}, txs: txs}
 }
 
 // queue is one stream of a Table, with its group.
-type queue struct {
+type class struct {
 	pool    jobtable.Pool
 	table   *jobtable.Table
 	group   *rheo.Group
@@ -139,34 +139,34 @@ func New[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], 
 	if len(options.listPriorities()) > 0 {
 		return nil, wrapError(action, errkind.Invalidf("Options.Priorities", "works only with jobs.Open"))
 	}
-	q, err := openQueue(ctx, group, txs, options.tableName())
+	c, err := openClass(ctx, group, txs, options.tableName())
 	if err != nil {
 		return nil, wrapError(action, err)
 	}
-	return newTable(q, txs), nil
+	return newTable(c, txs), nil
 }
 
 // newQueue returns a queue that has yet to get its table.
-func newQueue(pool jobtable.Pool, group *rheo.Group) *queue {
+func newClass(pool jobtable.Pool, group *rheo.Group) *class {
 	stream := group.Stream()
 	logger, process := rheohook.Jobs.Describe(stream.Client())
 	logger = logger.With(slog.String("stream", stream.Name()), slog.String("group", group.Name()))
-	return &queue{pool: pool, group: group, stream: stream, process: process, logger: logger, running: new(runningJobs)}
+	return &class{pool: pool, group: group, stream: stream, process: process, logger: logger, running: new(runningJobs)}
 }
 
-func openQueue[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], name string) (*queue, error) {
+func openClass[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], name string) (*class, error) {
 	client := group.Stream().Client()
 	pool, err := rheohook.Jobs.FindPool(client, ctx)
 	if err != nil {
 		return nil, err
 	}
-	q := newQueue(pool, group)
+	c := newClass(pool, group)
 	named, err := jobtable.OpenNamed(pool, name)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := pool.FindStream(ctx, q.stream.Name()); err != nil {
-		return nil, fmt.Errorf("stream %q: %w", q.stream.Name(), err)
+	if _, err := pool.FindStream(ctx, c.stream.Name()); err != nil {
+		return nil, fmt.Errorf("stream %q: %w", c.stream.Name(), err)
 	}
 	named, err = locateInTx(ctx, client, txs, named)
 	if err != nil {
@@ -175,11 +175,11 @@ func openQueue[X any](ctx context.Context, group *rheo.Group, txs rheo.Transacto
 	if err := named.Ensure(ctx); err != nil {
 		return nil, err
 	}
-	q.table, err = named.Locate(ctx, pool)
+	c.table, err = named.Locate(ctx, pool)
 	if err != nil {
 		return nil, err
 	}
-	advice, err := claimRows(ctx, client, pool, q.table, false)
+	advice, err := claimRows(ctx, client, pool, c.table, false)
 	if err != nil {
 		return nil, err
 	}
@@ -187,10 +187,10 @@ func openQueue[X any](ctx context.Context, group *rheo.Group, txs rheo.Transacto
 	for _, text := range advice {
 		logger.WarnContext(ctx, text)
 	}
-	if _, err := q.refreshStream(ctx); err != nil {
+	if _, err := c.refreshStream(ctx); err != nil {
 		return nil, err
 	}
-	return q, removeDefaultOrdering(ctx, group)
+	return c, removeDefaultOrdering(ctx, group)
 }
 
 // locateInTx returns the table that the transactor's connections find, whose search_path may differ from the store's. It
@@ -209,24 +209,24 @@ func locateInTx[X any](ctx context.Context, client *rheo.Client, txs rheo.Transa
 	return located, err
 }
 
-func (q *queue) asRecorded() jobtable.Queue {
-	return jobtable.Queue{Name: q.table.Name, Group: q.group.Name(), ClassOf: q.classOf}
+func (c *class) asRecorded() jobtable.Queue {
+	return jobtable.Queue{Name: c.table.Name, Group: c.group.Name(), ClassOf: c.classOf}
 }
 
 // refreshStream reads the stream, and makes sure that it records the queue.
-func (q *queue) refreshStream(ctx context.Context) (*jobtable.Stream, error) {
+func (c *class) refreshStream(ctx context.Context) (*jobtable.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
-	err := q.pool.RecordQueue(ctx, q.stream.Name(), q.asRecorded())
+	err := c.pool.RecordQueue(ctx, c.stream.Name(), c.asRecorded())
 	// A process that only inserts jobs may lack the right. A worker then records the queue.
 	if err != nil && !errors.Is(err, rheo.ErrRefused) {
 		return nil, err
 	}
-	stream, err := q.pool.FindStream(ctx, q.stream.Name())
+	stream, err := c.pool.FindStream(ctx, c.stream.Name())
 	if err != nil {
 		return nil, err
 	}
-	q.known.Store(stream)
+	c.known.Store(stream)
 	return stream, nil
 }
 
@@ -244,31 +244,31 @@ func removeDefaultOrdering(ctx context.Context, group *rheo.Group) error {
 }
 
 // Stream returns the queue's stream, which has the jobs of normal priority.
-func (t *Table[X]) Stream() *rheo.Stream { return t.queue.stream }
+func (t *Table[X]) Stream() *rheo.Stream { return t.own.stream }
 
 // listSources returns the streams of this store that share the table.
-func (q *queue) listSources(ctx context.Context) ([]jobtable.Source, error) {
+func (c *class) listSources(ctx context.Context) ([]jobtable.Source, error) {
 	awaitPostponed(ctx)
-	infos, err := q.stream.Client().Streams(store.AllowPending(ctx))
+	infos, err := c.stream.Client().Streams(store.AllowPending(ctx))
 	var sources []jobtable.Source
 	for i := range infos {
 		stream := rheohook.Jobs.DescribeStream(&infos[i])
-		isInTable := func(other jobtable.Queue) bool { return other.Name == q.table.Name }
-		if stream.Name == q.stream.Name() || slices.ContainsFunc(stream.Queues, isInTable) {
-			sources = append(sources, jobtable.Source{Table: q.table, Stream: stream})
+		isInTable := func(other jobtable.Queue) bool { return other.Name == c.table.Name }
+		if stream.Name == c.stream.Name() || slices.ContainsFunc(stream.Queues, isInTable) {
+			sources = append(sources, jobtable.Source{Table: c.table, Stream: stream})
 		}
 	}
 	return sources, err
 }
 
 // warn logs each message at most once a minute, because an outage makes every job fail in the same way.
-func (q *queue) warn(ctx context.Context, message string, err error) {
-	found, _ := q.warnedAt.LoadOrStore(message, new(atomic.Int64))
+func (c *class) warn(ctx context.Context, message string, err error) {
+	found, _ := c.warnedAt.LoadOrStore(message, new(atomic.Int64))
 	warnedAt := found.(*atomic.Int64)
 	now := time.Now().Unix()
 	last := warnedAt.Load()
 	if ctx.Err() == nil && now-last >= 60 && warnedAt.CompareAndSwap(last, now) {
-		q.logger.LogAttrs(ctx, slog.LevelWarn, message, slog.String("table", q.table.Name), slog.Any("error", err))
+		c.logger.LogAttrs(ctx, slog.LevelWarn, message, slog.String("table", c.table.Name), slog.Any("error", err))
 	}
 }
 

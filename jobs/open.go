@@ -74,16 +74,16 @@ func open[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X
 			config.MaxAttempts = record.RaisedFrom // for new classes, which Run raises in its turn
 		}
 	}
-	q, err := openQueue(ctx, group, txs, options.tableName())
+	c, err := openClass(ctx, group, txs, options.tableName())
 	if err != nil {
 		return nil, err
 	}
-	t := newTable(q, txs)
-	t.classes.isFromOpen = true
+	t := newTable(c, txs)
+	t.queue.isFromOpen = true
 	for _, priority := range []Priority{High, Low} {
-		class := q.newClass(priority)
+		class := c.newPriorityClass(priority)
 		class.isDeclared = slices.Contains(options.listPriorities(), priority)
-		t.classes.byPriority[priority] = class
+		t.queue.byPriority[priority] = class
 		if class.isDeclared {
 			if err := class.createClass(ctx, info.Config, config); err != nil {
 				return nil, err
@@ -144,27 +144,27 @@ func chooseGroup(info *rheo.StreamInfo) (string, error) {
 }
 
 // createClass gives a new class the settings of the queue's own stream and group.
-func (q *queue) createClass(ctx context.Context, streamConfig rheo.StreamConfig, groupConfig rheo.GroupConfig) error {
+func (c *class) createClass(ctx context.Context, streamConfig rheo.StreamConfig, groupConfig rheo.GroupConfig) error {
 	streamConfig.Revision = 0
-	info, err := createStream(ctx, q.stream.Client(), q.stream.Name(), &streamConfig)
+	info, err := createStream(ctx, c.stream.Client(), c.stream.Name(), &streamConfig)
 	if err != nil {
 		return err
 	}
-	if len(info.JobTables) > 0 && rheohook.Jobs.DescribeStream(&info).ClassOf() != q.classOf {
+	if len(info.JobTables) > 0 && rheohook.Jobs.DescribeStream(&info).ClassOf() != c.classOf {
 		return fmt.Errorf("%w: the stream %q is a queue of its own, so it can't hold a priority; choose another name for this queue",
 			rheo.ErrConflict, info.Name)
 	}
 	groupConfig.Revision = 0
 	groupConfig.Start = rheo.Beginning
 	groupConfig.Filter = rheo.Filter{} // a program that widens the queue's filter wouldn't widen the copy
-	if _, err := createGroup(ctx, q.group, &groupConfig); err != nil {
+	if _, err := createGroup(ctx, c.group, &groupConfig); err != nil {
 		return err
 	}
-	if err := q.pool.RecordQueue(ctx, q.stream.Name(), q.asRecorded()); err != nil { // refreshStream would ignore a refusal
+	if err := c.pool.RecordQueue(ctx, c.stream.Name(), c.asRecorded()); err != nil { // refreshStream would ignore a refusal
 		return err
 	}
-	if _, err := q.refreshStream(ctx); err != nil {
+	if _, err := c.refreshStream(ctx); err != nil {
 		return err
 	}
-	return removeDefaultOrdering(ctx, q.group)
+	return removeDefaultOrdering(ctx, c.group)
 }

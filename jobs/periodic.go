@@ -16,13 +16,13 @@ import (
 // You can change the priority in any deploy. If an occurrence is then added with both priorities, it runs with the one that
 // reaches a worker first, and its other event is skipped unless the job has been removed for its age by then.
 func (t *Table[X]) Repeat(name string, times rheo.Recurrence, event rheo.Event) {
-	t.classes.periodic.add(func(ctx context.Context) error {
+	t.queue.periodic.add(func(ctx context.Context) error {
 		event := withEntry(event, jobtable.PeriodicEntry, "true")
-		q, err := t.classes.choose(&event)
+		c, err := t.queue.choose(&event)
 		if err != nil {
 			return wrapError("repeat the job "+name, err)
 		}
-		return q.stream.Repeat(ctx, name, times, event)
+		return c.stream.Repeat(ctx, name, times, event)
 	})
 }
 

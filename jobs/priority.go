@@ -51,50 +51,50 @@ func withEntry(event rheo.Event, name, value string) rheo.Event {
 }
 
 // classes is a table's queues, one for each priority, and what they have in common.
-type classes struct {
-	byPriority map[Priority]*queue // has only Normal unless isFromOpen is true; never changes after that
+type queue struct {
+	byPriority map[Priority]*class // has only Normal unless isFromOpen is true; never changes after that
 	isFromOpen bool
 	periodic   periodicJobs
 	policies   highestPolicy
 }
 
 // newClass returns the queue for one of q's priorities, whose stream may not exist.
-func (q *queue) newClass(priority Priority) *queue {
-	stream := q.stream.Client().Stream(jobtable.NameClass(q.stream.Name(), string(priority)))
-	class := newQueue(q.pool, stream.Group(q.group.Name()))
-	class.table = q.table
-	class.classOf = q.stream.Name()
-	class.running = q.running
+func (c *class) newPriorityClass(priority Priority) *class {
+	stream := c.stream.Client().Stream(jobtable.NameClass(c.stream.Name(), string(priority)))
+	class := newClass(c.pool, stream.Group(c.group.Name()))
+	class.table = c.table
+	class.classOf = c.stream.Name()
+	class.running = c.running
 	return class
 }
 
 // list returns the queues, the most urgent first.
-func (c *classes) list() (queues []*queue) {
+func (q *queue) list() (classes []*class) {
 	for _, priority := range priorities {
-		if q := c.byPriority[priority]; q != nil {
-			queues = append(queues, q)
+		if c := q.byPriority[priority]; c != nil {
+			classes = append(classes, c)
 		}
 	}
-	return queues
+	return classes
 }
 
 // find returns the queue that has a stream, or nil.
-func (c *classes) find(stream string) *queue {
-	for _, q := range c.byPriority {
-		if q.stream.Name() == stream {
-			return q
+func (q *queue) find(stream string) *class {
+	for _, c := range q.byPriority {
+		if c.stream.Name() == stream {
+			return c
 		}
 	}
 	return nil
 }
 
 // choose returns the queue for an event's priority, which it removes from the event.
-func (c *classes) choose(event *rheo.Event) (*queue, error) {
+func (q *queue) choose(event *rheo.Event) (*class, error) {
 	priority := cmp.Or(Priority(event.Metadata[priorityEntry]), Normal)
-	q := c.byPriority[priority]
-	if q == nil || !q.isDeclared {
+	c := q.byPriority[priority]
+	if c == nil || !c.isDeclared {
 		return nil, errkind.Invalidf("priority", "is %q, which the queue doesn't have; list it in the Options.Priorities of jobs.Open", priority)
 	}
 	*event = withEntry(*event, priorityEntry, "")
-	return q, nil
+	return c, nil
 }

@@ -17,24 +17,24 @@ import (
 // can take many short drains, and a member stays until its batch has finished. Once a job's row is gone, nothing says that it has finished, so a replay or redrive of
 // its event runs it again. Choose an age above the stream's MaxAge to rule out a replay.
 func (t *Table[X]) RemoveOld(ctx context.Context, age time.Duration) (int64, error) {
-	removed, err := t.queue.removeOld(ctx, age)
+	removed, err := t.own.removeOld(ctx, age)
 	return removed, wrapError("remove old jobs", err)
 }
 
-func (q *queue) removeOld(ctx context.Context, age time.Duration) (removed int64, err error) {
+func (c *class) removeOld(ctx context.Context, age time.Duration) (removed int64, err error) {
 	if age < 0 {
 		return 0, errkind.Invalidf("age", "is %v, must not be negative", age)
 	}
 	before := time.Now().Add(-age)
-	sources, err := q.listSources(ctx)
+	sources, err := c.listSources(ctx)
 	if err != nil {
 		return 0, err
 	}
-	if err := q.table.RemoveFreeKeys(ctx); err != nil {
+	if err := c.table.RemoveFreeKeys(ctx); err != nil {
 		return 0, err
 	}
 	for _, source := range sources {
-		n, err := q.table.RemoveOld(ctx, source.Stream.ID, before, q.table.DropAwaited)
+		n, err := c.table.RemoveOld(ctx, source.Stream.ID, before, c.table.DropAwaited)
 		removed += n
 		if err != nil {
 			return removed, err

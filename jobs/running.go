@@ -24,13 +24,13 @@ type runningJobs struct {
 }
 
 // watchRun cancels the run's context if its job is cancelled before end is called.
-func (q *queue) watchRun(ctx context.Context, r *run) (end func()) {
-	running := q.running
+func (c *class) watchRun(ctx context.Context, r *run) (end func()) {
+	running := c.running
 	running.mu.Lock()
 	defer running.mu.Unlock()
 	if running.count == 0 {
 		running.byID = make(map[string]*run)
-		running.stopPolling = q.startPolling(ctx)
+		running.stopPolling = c.startPolling(ctx)
 	}
 	running.count++
 	running.byID[r.row.ID] = r
@@ -80,11 +80,11 @@ func (j *runningJobs) awaitSave(ctx context.Context, id string) {
 	}
 }
 
-func (q *queue) startPolling(ctx context.Context) (stop func()) {
+func (c *class) startPolling(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var polling sync.WaitGroup
-	polling.Go(func() { repeatAfterWait(ctx, cancelInterval, q.cancelRuns) })
-	polling.Go(func() { repeatAfterWait(ctx, progressInterval, q.running.saveProgress) })
+	polling.Go(func() { repeatAfterWait(ctx, cancelInterval, c.cancelRuns) })
+	polling.Go(func() { repeatAfterWait(ctx, progressInterval, c.running.saveProgress) })
 	return func() {
 		cancel()
 		polling.Wait()
@@ -101,13 +101,13 @@ func repeatAfterWait(ctx context.Context, interval time.Duration, step func(cont
 	}
 }
 
-func (q *queue) cancelRuns(ctx context.Context) {
+func (c *class) cancelRuns(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	// Jobs continue while the database is unreachable, which the consumer reports.
-	stopping, _ := q.table.ListStopping(limited)
+	stopping, _ := c.table.ListStopping(limited)
 	for _, job := range stopping {
-		r := q.running.find(job.ID)
+		r := c.running.find(job.ID)
 		if r != nil {
 			r.cancel(ErrCancelled)
 		}

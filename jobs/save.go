@@ -57,7 +57,7 @@ func (r *run) saveUntilEnd(ctx context.Context, o *jobtable.Outcome) (Status, er
 			r.dropResult(saving, o, err)
 			continue
 		}
-		r.queue.warn(saving, "cannot save a job; trying again", err)
+		r.class.warn(saving, "cannot save a job; trying again", err)
 		timing.WaitUnlessEnded(saveBackoff.Delay(failures), saving.Done())
 		if hasResult(o) {
 			_, err = r.editRow(saving, func(row *jobtable.Row) bool { return row.Version == o.Version })
@@ -74,7 +74,7 @@ func (r *run) saveWithOthers(ctx context.Context, o *jobtable.Outcome) bool {
 	if row.IsCancelRequested || !row.End(o) {
 		return false
 	}
-	isSwapped, _ := r.queue.table.TrySwap(ctx, r.row, &row) // the caller tries again on its own
+	isSwapped, _ := r.class.table.TrySwap(ctx, r.row, &row) // the caller tries again on its own
 	return isSwapped
 }
 
@@ -82,7 +82,7 @@ func (r *run) saveWithOthers(ctx context.Context, o *jobtable.Outcome) bool {
 func (r *run) editRow(ctx context.Context, edit jobtable.Edit) (Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
-	row, _, err := r.queue.table.EditLocked(ctx, r.row.StreamID, r.row.ID, edit)
+	row, _, err := r.class.table.EditLocked(ctx, r.row.StreamID, r.row.ID, edit)
 	switch {
 	case err != nil:
 		return "", err
@@ -93,7 +93,7 @@ func (r *run) editRow(ctx context.Context, edit jobtable.Edit) (Status, error) {
 }
 
 func (r *run) dropResult(ctx context.Context, o *jobtable.Outcome, refusal error) {
-	r.queue.warn(ctx, "the database has refused a job's result, so the job ends without it", refusal)
+	r.class.warn(ctx, "the database has refused a job's result, so the job ends without it", refusal)
 	o.Result = new(string)
 	if o.Failure != "" {
 		o.Failure += "; "
@@ -107,11 +107,11 @@ func (r *run) completeIn(ctx context.Context, tx jobtable.Tx) (err error) {
 	r.completeOutcome(o)
 	end := func() error { return r.endIn(ctx, tx, o) }
 	if hasResult(o) || o.Progress != nil {
-		err = r.queue.table.WithSavepoint(ctx, tx, end)
+		err = r.class.table.WithSavepoint(ctx, tx, end)
 	} else {
 		err = end()
 	}
-	if o.Progress != nil && r.queue.table.IsSerializationFailure(err) {
+	if o.Progress != nil && r.class.table.IsSerializationFailure(err) {
 		return nil // the progress was saved after the transaction's snapshot, so the success is saved after the commit
 	}
 	if hasResult(o) && jobtable.IsRefusal(err) {
@@ -125,7 +125,7 @@ func (r *run) completeIn(ctx context.Context, tx jobtable.Tx) (err error) {
 }
 
 func (r *run) endIn(ctx context.Context, tx jobtable.Tx, o *jobtable.Outcome) error {
-	table := r.queue.table
+	table := r.class.table
 	row := *r.row
 	row.End(o)
 	isSwapped, _, err := table.SwapInTx(ctx, tx, r.row, &row)

@@ -26,7 +26,7 @@ var (
 
 // starter starts the job of one delivery.
 type starter struct {
-	*queue
+	*class
 	delivery *rheo.Delivery
 	event    *match.Event
 	owner    *jobtable.Stream
@@ -34,19 +34,19 @@ type starter struct {
 }
 
 // startJob marks the delivery's job as running, and returns its row.
-func (q *queue) startJob(ctx context.Context, d *rheo.Delivery) (row *jobtable.Row, err error) {
+func (c *class) startJob(ctx context.Context, d *rheo.Delivery) (row *jobtable.Row, err error) {
 	defer pauseTimeout(d)()
-	s := &starter{queue: q, delivery: d, event: (*match.Event)(&d.Event), owner: q.known.Load(), version: rand.Int64()}
+	s := &starter{class: c, delivery: d, event: (*match.Event)(&d.Event), owner: c.known.Load(), version: rand.Int64()}
 	if state, ok := ctx.Value(callKey{}).(*call); ok {
 		s.owner, err = state.consumer.findStream(ctx)
 	} else if s.owner == nil { // a class that only another process has asked for
-		s.owner, err = q.refreshStream(ctx)
+		s.owner, err = c.refreshStream(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
 	id := s.owner.JobID(d.ID)
-	q.running.awaitSave(ctx, id)
+	c.running.awaitSave(ctx, id)
 	if id == d.ID && jobtable.IsInserted(s.owner.Name, id) && d.Attempt == 1 && d.Progress == "" {
 		row, err = s.startInserted(ctx, id)
 		if row != nil || err != nil {
@@ -63,7 +63,7 @@ func (q *queue) startJob(ctx context.Context, d *rheo.Delivery) (row *jobtable.R
 		}
 	}
 	if errors.Is(err, jobtable.ErrStreamChanged) { // for the next delivery, because this one may be from the deleted stream
-		_, _ = q.refreshStream(ctx)
+		_, _ = c.refreshStream(ctx)
 	}
 	return row, err
 }

@@ -27,15 +27,15 @@ func (t *Table[X]) Run(ctx context.Context, handler rheo.Handler, options *rheo.
 // NewConsumer returns the consumer that [Table.Run] would run. Use it to run several queues with [rheo.RunAll], or to call
 // [rheo.Consumer.Drain], which covers all priorities and the last job of every batch that has finished.
 func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptions) *rheo.Consumer {
-	w := &workers{classes: t.classes, own: t.queue, batches: newBatchWatcher(t.classes)}
+	w := &workers{queue: t.queue, own: t.own, batches: newBatchWatcher(t.queue)}
 	o := *cmp.Or(options, new(rheo.ConsumerOptions))
-	attempts, timeout := t.classes.policies.read()
+	attempts, timeout := t.queue.policies.read()
 	w.highestAttempts = attempts
 	formerTimeout := raiseTimeout(&o, timeout)
 	pool := new(consumer.Pool)
-	for _, q := range t.classes.list() {
-		c := &companion{queue: q, batches: w.batches, formerTimeout: formerTimeout, inPool: pool.AddClass(), hasOneWorker: o.Concurrency == 1}
-		c.consumer = rheo.NewConsumer(q.group, handler, &o)
+	for _, c := range t.queue.list() {
+		c := &companion{class: c, batches: w.batches, formerTimeout: formerTimeout, inPool: pool.AddClass(), hasOneWorker: o.Concurrency == 1}
+		c.consumer = rheo.NewConsumer(c.group, handler, &o)
 		rheohook.Jobs.SetCompanion(c.consumer, c, c.inPool)
 		w.companions = append(w.companions, c)
 	}
@@ -44,8 +44,8 @@ func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptio
 
 // workers runs a consumer for each of a table's classes. It implements [storehook.Queue].
 type workers struct {
-	classes         *classes
-	own             *queue
+	queue           *queue
+	own             *class
 	companions      []*companion // the most urgent first
 	batches         *batchWatcher
 	highestAttempts int
@@ -66,13 +66,13 @@ func (w *workers) Run(ctx context.Context) error {
 		c.startRun(tasks)
 	}
 	tasks.start(w.batches.keepPublishing)
-	stopAdding := w.classes.periodic.startAll(tasks.start)
-	if w.classes.isFromOpen {
+	stopAdding := w.queue.periodic.startAll(tasks.start)
+	if w.queue.isFromOpen {
 		for _, c := range w.companions {
 			tasks.start(c.keepRemoving)
 		}
 	}
-	if w.classes.isFromOpen || w.companions[0].formerAttempts.Load() != 0 {
+	if w.queue.isFromOpen || w.companions[0].formerAttempts.Load() != 0 {
 		w.followSettings(ctx, tasks)
 	}
 	<-ctx.Done()
@@ -118,7 +118,7 @@ const cannotPrepare = "cannot read the queue's settings; trying again"
 func (w *workers) prepare(ctx context.Context) (existing []*companion, err error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
-	if !w.classes.isFromOpen {
+	if !w.queue.isFromOpen {
 		return w.companions, w.companions[0].readFormerAttempts(ctx)
 	}
 	var names []string
@@ -145,16 +145,16 @@ func (w *workers) prepare(ctx context.Context) (existing []*companion, err error
 }
 
 // findRecord returns what the queue's stream says about it.
-func (q *queue) findRecord(infos []rheo.StreamInfo) (record jobtable.Queue, maxAge time.Duration, isRecorded bool) {
+func (c *class) findRecord(infos []rheo.StreamInfo) (record jobtable.Queue, maxAge time.Duration, isRecorded bool) {
 	for i := range infos {
 		for _, table := range infos[i].JobTables {
-			isOwn := table.Name == q.table.Name && table.Group == q.group.Name() && table.ClassOf == q.classOf
-			if isOwn && infos[i].Name == q.stream.Name() {
+			isOwn := table.Name == c.table.Name && table.Group == c.group.Name() && table.ClassOf == c.classOf
+			if isOwn && infos[i].Name == c.stream.Name() {
 				return jobtable.Queue(table), infos[i].Config.MaxAge, true
 			}
 		}
 	}
-	return q.asRecorded(), 0, false
+	return c.asRecorded(), 0, false
 }
 
 // Health is that of the queue's own consumer, unless another class has trouble.
@@ -166,7 +166,7 @@ func (w *workers) Health() (health rheo.Health) {
 		}
 		ofClass := c.consumer.Health()
 		inFlight += ofClass.InFlight
-		if health.Err == nil && (ofClass.Err != nil || c.queue == w.own) {
+		if health.Err == nil && (ofClass.Err != nil || c.class == w.own) {
 			health = ofClass
 		}
 	}
