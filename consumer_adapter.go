@@ -124,14 +124,14 @@ func (g consumedGroup) FindFinished(ctx context.Context, leases []*lease.Lease) 
 
 func (g consumedGroup) Refuse(ctx context.Context, l *lease.Lease) error {
 	if g.settings.companion == nil {
-		return g.refuseDelivery(ctx, deliveryOf(l))
+		return leaveToPeers(ctx, g.refuseDelivery(ctx, deliveryOf(l)), l)
 	}
-	return g.settings.companion.Handle(ctx, deliveryOf(l), g.refuseDelivery)
+	return g.settings.companion.Handle(ctx, deliveryOf(l), asJobWork(g.refuseDelivery))
 }
 
-func (g consumedGroup) refuseDelivery(ctx context.Context, d *Delivery) error {
+func (g consumedGroup) refuseDelivery(_ context.Context, d *Delivery) error {
 	refusal := heartbeat.Refusal{Type: d.Type, IsTypeKnown: g.asksForType(&d.Event)}
-	return leaveToPeers(ctx, refuse(d, refusal, errUnwanted), d.held)
+	return refuse(d, refusal, errUnwanted)
 }
 
 func (g consumedGroup) SaveHolds(ctx context.Context, named []circuits.Hold, more int, keepFor time.Duration) error {
@@ -197,9 +197,9 @@ func (g consumedGroup) NoteSettled(leases []*lease.Lease) {
 func (g consumedGroup) HasWaiters() bool { return g.stream.client.watches.hasWaiters(g.Group) }
 
 func (c *Consumer) adaptHandlers() consumer.Handlers {
-	if c.companion != nil {
-		next := func(ctx context.Context, d *Delivery) error { return leaveToPeers(ctx, c.handler(ctx, d), d.held) }
-		return consumer.Handlers{One: func(ctx context.Context, l *lease.Lease) error { return c.companion.Handle(ctx, deliveryOf(l), next) }}
+	if companion := c.jobs.Companion; companion != nil {
+		work := asJobWork(c.handler)
+		return consumer.Handlers{One: func(ctx context.Context, l *lease.Lease) error { return companion.Handle(ctx, deliveryOf(l), work) }}
 	}
 	if c.batchHandler == nil {
 		one := func(ctx context.Context, l *lease.Lease) error {

@@ -62,8 +62,8 @@ type DrainResult struct {
 //
 // Finished, DeadLetters, Failed and LastError are valid even when Drain returns an error.
 func (c *Consumer) Drain(ctx context.Context) (DrainResult, error) {
-	if c.queue != nil {
-		return c.queue.Drain(ctx)
+	if c.jobs.Queue != nil {
+		return c.jobs.Queue.Drain(ctx)
 	}
 	if c.group == nil {
 		return DrainResult{}, fmt.Errorf("rheo: drain a group: %w", invalidf("group", "must not be nil"))

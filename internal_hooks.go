@@ -2,12 +2,10 @@ package rheo
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
-	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/internal/dbpool"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/storehook"
@@ -34,14 +32,11 @@ func init() {
 		RaiseAttempts:       (*Group).setRaisedAttempts,
 		SimulateProcess:     func(c *Client) { c.consumers.SimulateProcess() },
 	}
-	storehook.RegisteredForJobs = storehook.JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, StreamInfo, DrainResult, Health, Policy, Handler]{
-		Describe:         func(c *Client) (*slog.Logger, string) { return c.logger, c.process },
-		DescribeStream:   describeForJobs,
-		ReadStreams:      (*Client).readStreams,
-		FindPool:         (*Client).findJobPool,
+	storehook.RegisteredForJobs = storehook.JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, DrainResult, Health, TypeHandler]{
+		DescribeClient:   (*Client).describeForJobs,
+		ReadStreams:      (*Client).readJobStreams,
 		BindTx:           (*Client).bindJobTx,
-		PrepareEvent:     func(s *Stream, e *Event) error { return s.prepareEvent(e, 0, 1, s.client.maxPayload, nil) },
-		CheckDueTime:     checkDueTime,
+		PrepareEvent:     (*Stream).prepareJobEvent,
 		ParseFilter:      parseJobFilter,
 		Erase:            (*Stream).eraseCountingJobs,
 		FindEvents:       (*Stream).findJobEvents,
@@ -51,22 +46,11 @@ func init() {
 		SummarizeLetters: (*Group).summarizeLetters,
 		ListUnfinished:   (*Group).listUnfinished,
 		Reopen:           (*Group).reopenJobEvents,
-		HoldsLease:       (*Group).holdsLease,
 		WantAll:          func(g *Group) { g.rememberFilter(&Filter{}) },
-		ApplyPolicy:      (*Policy).wrap,
-		IsStrict:         func(d *Delivery) bool { return settingsOf(d).isStrict.Load() },
-		IsAckedTx:        func(d *Delivery) bool { return d.held != nil && d.held.IsAckedTx() },
-		IsRefusal:        func(err error) bool { return errors.As(err, new(*refusalError)) },
-		FreeWorker:       func(d *Delivery) { d.held.Worker.ReleasePermit() },
-		SetTimeout:       func(d *Delivery, timeout time.Duration) { d.held.Worker.SetTimeout(d.held, timeout) },
-		SetCompanion:     (*Consumer).setCompanion,
-		NewQueueConsumer: func(queue storehook.Queue[DrainResult, Health]) *Consumer { return &Consumer{queue: queue} },
+		LeaseOf:          func(d *Delivery) *lease.Lease { return d.held },
+		WithRecorder:     TypeHandler.withRecorder,
+		Attach:           func(c *Consumer, parts queueParts) { c.jobs = parts },
 	}
-}
-
-func (c *Consumer) setCompanion(companion storehook.Companion[Delivery], class *consumer.Class) {
-	c.companion = companion
-	c.class = class
 }
 
 func (c *Client) readStreams(ctx context.Context, names ...string) ([]StreamInfo, error) {
@@ -76,18 +60,34 @@ func (c *Client) readStreams(ctx context.Context, names ...string) ([]StreamInfo
 	return c.store.Streams(store.AllowPending(ctx), names...)
 }
 
+func (c *Client) readJobStreams(ctx context.Context, names ...string) ([]*jobtable.Stream, error) {
+	infos, err := c.readStreams(ctx, names...)
+	streams := make([]*jobtable.Stream, len(infos))
+	for i := range infos {
+		streams[i] = describeForJobs(&infos[i])
+	}
+	return streams, err
+}
+
+func (s *Stream) prepareJobEvent(e *Event, dueAt time.Time) error {
+	if err := checkDueTime(dueAt, time.Now()); err != nil {
+		return err
+	}
+	return s.prepareEvent(e, 0, 1, s.client.maxPayload, nil)
+}
+
 var errNoJobs = fmt.Errorf("%w: jobs need the store pgstore, mysqlstore or sqlitestore, and a transactor on its database "+
 	"from rheo.NewTransactor or the store's NewTransactor", ErrUnsupported)
 
-func (c *Client) findJobPool(ctx context.Context) (jobtable.Pool, error) {
+func (c *Client) describeForJobs(ctx context.Context) (storehook.JobClient, error) {
 	if err := c.checkCall(ctx); err != nil {
-		return nil, err
+		return storehook.JobClient{}, err
 	}
 	pool := c.store.findJobPool()
 	if pool == nil {
-		return nil, errNoJobs
+		return storehook.JobClient{}, errNoJobs
 	}
-	return pool, nil
+	return storehook.JobClient{Pool: pool, Logger: c.logger, Process: c.process}, nil
 }
 
 func (c *Client) bindJobTx(ctx context.Context, tx Tx) (jobtable.Tx, error) {
@@ -119,14 +119,4 @@ func (s *Stream) eraseCountingJobs(ctx context.Context, filter Filter) (int64, e
 	e := &erasure{stream: s}
 	_, err := e.result(e.eraseEvents(ctx, filter))
 	return e.countJobs(), err
-}
-
-// finishCompanion gives package jobs a moment to catch up after a drain, within the caller's deadline.
-func (c *Consumer) finishCompanion(ctx context.Context) {
-	if c.companion == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	c.companion.AfterDrain(ctx)
 }

@@ -256,18 +256,6 @@ func (g *Group) reopenJobEvents(ctx context.Context, fates []jobtable.Fate) erro
 	return nil
 }
 
-// holdsLease asks the store whether this process has the event in flight.
-func (g *Group) holdsLease(ctx context.Context, e *Event) (bool, error) {
-	c := g.stream.client
-	page, err := c.store.Pending(ctx, store.PendingRequest{
-		Stream: g.stream.name, Group: g.name, AfterPartition: e.Partition, AfterSequence: e.Sequence - 1, Limit: 1,
-	})
-	if err != nil || len(page) == 0 {
-		return false, err
-	}
-	return page[0].Partition == e.Partition && page[0].Sequence == e.Sequence && page[0].Consumer == c.process, nil
-}
-
 func (g *Group) summarizeLetters(ctx context.Context) (count, lastFailedAt int64, err error) {
 	info, err := g.readInfo(store.AllowPending(ctx))
 	return info.DeadLetters, info.LastFailedAt.UnixMicro(), err

@@ -108,7 +108,7 @@ func (c *policyCall) handle(ctx context.Context, handler Handler) error {
 	isRefused := errors.As(err, new(*refusalError))
 	switch {
 	case c.settings.isStrict.Load(): // the group never gives up
-	case c.OnLastFailure != nil && (isRejected || c.isLastOfGroup()):
+	case c.awaitsLastFailure() && (isRejected || c.isLastOfGroup()):
 		return c.giveUp(ctx, err)
 	case !isRefused && c.MaxAttempts > 0 && c.attempt >= c.MaxAttempts:
 		return c.giveUp(ctx, err)
@@ -140,30 +140,44 @@ func (c *policyCall) hasMissedLastFailure() bool {
 	return isOverLimit && !c.settings.isStrict.Load() && consumer.NeverReturned(c.delivery.LastError)
 }
 
-// giveUp calls OnLastFailure and returns the rejection, unless the event turns out not to have failed for good.
+// awaitsLastFailure reports whether anybody must learn of the last failure before the dead letter is stored.
+func (c *policyCall) awaitsLastFailure() bool { return c.OnLastFailure != nil || c.delivery.job != nil }
+
+// lastFailureTimeout is how long the consumer waits for a handler whose HandlerTimeout has expired.
+const lastFailureTimeout = 10 * time.Second
+
+// giveUp fails the job, calls OnLastFailure and returns the rejection, unless the event turns out not to have failed for good.
 func (c *policyCall) giveUp(ctx context.Context, err error) error {
-	if c.OnLastFailure == nil {
+	if !c.awaitsLastFailure() {
 		return Reject(err)
 	}
-	// The consumer waits this long for a handler whose HandlerTimeout has expired.
-	const lastFailureTimeout = 10 * time.Second
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastFailureTimeout)
-	defer cancel()
+	ctx = context.WithoutCancel(ctx)
 	if l := c.delivery.held; l != nil {
+		ctx, cancel := context.WithTimeout(ctx, lastFailureTimeout)
+		defer cancel()
 		err = leaveToPeers(ctx, err, l)
 		if !IsFailure(err) || l.IsAckedTx() && c.hasCommitted(ctx) {
 			return err
 		}
 	}
-	failure := c.catchPanic(ctx, "OnLastFailure", func() error { return c.OnLastFailure(ctx, c.delivery, err) })
-	if failure != nil {
-		c.log(ctx, slog.LevelError, "OnLastFailure has failed and is not called again; the event becomes a dead letter",
-			slog.String("error", consumer.StoredReason(failure.Error())))
+	hasFailed := c.delivery.job == nil || c.delivery.job.Fail(err)
+	if hasFailed && c.OnLastFailure != nil {
+		c.callOnLastFailure(ctx, err)
 	}
 	if errors.Is(err, context.Canceled) { // a shutdown that has started in the meantime would excuse this error
 		return Reject(errors.New(err.Error()))
 	}
 	return Reject(err)
+}
+
+func (c *policyCall) callOnLastFailure(ctx context.Context, err error) {
+	ctx, cancel := context.WithTimeout(ctx, lastFailureTimeout)
+	defer cancel()
+	failure := c.catchPanic(ctx, "OnLastFailure", func() error { return c.OnLastFailure(ctx, c.delivery, err) })
+	if failure != nil {
+		c.log(ctx, slog.LevelError, "OnLastFailure has failed and is not called again; the event becomes a dead letter",
+			slog.String("error", consumer.StoredReason(failure.Error())))
+	}
 }
 
 // hasCommitted reports whether the transaction that acknowledged the event is known to have committed. The handler's

@@ -51,7 +51,7 @@ type Transactor[X any] interface {
 //
 // The transaction rolls back if handle returns an error or panics, or if another consumer has taken over the event.
 // Errors mean the same as in any [Handler], except for [Continue]. Returning Continue rolls back the step's work like
-// any other error, so the event is rejected.
+// any other error, so the event is rejected. In a queue of package jobs, the transaction also saves the job's success.
 //
 // Leave the commit to Rheo. If handle commits, the attempt fails with an error that says so, and each retry can repeat
 // its writes. An event that you publish with [Stream.AppendTx] rolls back with the transaction, whereas one that you
@@ -68,7 +68,12 @@ func InTx[X, T any](
 	txs Transactor[X], handle func(ctx context.Context, tx X, d *Delivery, payload T) error,
 ) func(ctx context.Context, d *Delivery, payload T) error {
 	return func(ctx context.Context, d *Delivery, payload T) error {
-		return txs.Run(ctx, func(tx X) error { return handle(ctx, tx, d, payload) }, d)
+		return txs.Run(ctx, func(tx X) error {
+			if d == nil || d.job == nil {
+				return handle(ctx, tx, d, payload)
+			}
+			return d.completeJobAfter(ctx, txs.Tx(tx), func() error { return handle(ctx, tx, d, payload) })
+		}, d)
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"slices"
 
 	"github.com/rheo-go/rheo/internal/heartbeat"
-	"github.com/rheo-go/rheo/internal/storehook"
 )
 
 // With plain events, a typo in "order.placed" or a wrong payload shows up only when a handler fails. A Type lets the
@@ -255,8 +254,10 @@ func OtherTypes(handler Handler) TypeHandler {
 func Ignore(types ...string) TypeHandler {
 	h := TypeHandler{handlers: make(map[string]Handler)}
 	for _, name := range types {
-		h.handlers[name] = func(ctx context.Context, _ *Delivery) error {
-			storehook.NoteIgnored(ctx)
+		h.handlers[name] = func(_ context.Context, d *Delivery) error {
+			if d.held != nil {
+				d.held.Ignore()
+			}
 			return nil
 		}
 	}

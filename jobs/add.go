@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,7 +62,7 @@ func (q *queue) prepareJob(request *Request, batchID string) (job *newJob, err e
 	if !job.hasTime {
 		job.event.Timestamp = job.runAt
 	}
-	return job, cmp.Or(rheohook.Jobs.CheckDueTime(job.runAt, now), rheohook.Jobs.PrepareEvent(stream, &job.event))
+	return job, rheohook.Jobs.PrepareEvent(stream, &job.event, job.runAt)
 }
 
 func (j *newJob) isWaiting() bool { return j.batchID == j.id }
@@ -203,7 +202,7 @@ func splitScheduled(events []rheo.ScheduledEvent) iter.Seq[[]rheo.ScheduledEvent
 	}
 }
 
-// followRecreation returns the stream that now has the queue's name, to which an append would go as well.
+// followRecreation returns the stream that now has the class's name, to which an append would go as well.
 func (c *class) followRecreation(ctx context.Context, tx jobtable.Tx) (*jobtable.Stream, error) {
 	stream, err := tx.FindStream(ctx, c.stream.Name())
 	if err != nil {

@@ -86,7 +86,7 @@ func (q *queue) prepareBatch(members []Request, last rheo.Event) ([]*newJob, err
 	waiting, err := q.prepareJob(&Request{Event: WithBatch(last, Batch{})}, "")
 	if err == nil { // the event must still be valid with the counts that it will get
 		largest := WithBatch(waiting.event, Batch{Succeeded: math.MaxInt32, Failed: math.MaxInt32, Cancelled: math.MaxInt32})
-		err = rheohook.Jobs.PrepareEvent(waiting.class.stream, &largest)
+		err = rheohook.Jobs.PrepareEvent(waiting.class.stream, &largest, waiting.runAt)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("the last job: %w", err)

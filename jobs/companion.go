@@ -1,10 +1,7 @@
 package jobs
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,10 +23,8 @@ type companion struct {
 	isRunning    atomic.Bool
 	hasOneWorker bool
 
-	// These are set only for a table from Open.
-	maxAge         atomic.Int64 // the stream's
-	formerAttempts atomic.Int64
-	formerTimeout  time.Duration
+	hasOnlyJobs bool         // no delivery is an ordinary event
+	maxAge      atomic.Int64 // the stream's; set only for a table from Open
 
 	// consumed is the stream of the consumer's current run, which ends if that stream is deleted. A late handler must
 	// not add its job to a new stream of the same name.
@@ -65,55 +60,58 @@ func (c *companion) findStream(ctx context.Context) (*jobtable.Stream, error) {
 	return stream, err
 }
 
-// Handle saves a postponed success, whatever the middleware has made of it.
-func (c *companion) Handle(ctx context.Context, d *rheo.Delivery, next func(context.Context, *rheo.Delivery) error) (err error) {
+// Handle implements [storehook.Companion].
+func (c *companion) Handle(ctx context.Context, d *rheo.Delivery, work handlerWork) error {
+	if c.isJob(d) {
+		return c.Record(ctx, d, work)
+	}
+	result := work(ctx, d, nil)
+	if result != nil {
+		c.unended.add(&d.Event)
+	} else if rheohook.Jobs.LeaseOf(d).IsIgnored() {
+		result = c.cancelIgnored(ctx, d)
+	}
+	return result
+}
+
+// isJob is false for an event that is a job only if it reaches a handler from [Handle].
+func (c *companion) isJob(d *rheo.Delivery) bool {
+	isMarked := d.Metadata[jobtable.UniqueEntry] != "" || d.Metadata[jobtable.PeriodicEntry] != ""
+	return c.hasOnlyJobs || isMarked || jobtable.IsInserted(c.stream.Name(), d.ID)
+}
+
+// Record implements [storehook.Recorder].
+func (c *companion) Record(ctx context.Context, d *rheo.Delivery, work handlerWork) error {
 	batchID := d.Metadata[batchEntry]
-	c.restoreTimeout(d)
-	state := &call{consumer: c, ctx: ctx}
-	isUnended := true // next may call runtime.Goexit or panic
+	isAcknowledged := false // the handler may call runtime.Goexit
 	defer func() {
-		if save := state.end(); save != nil {
-			rheohook.Jobs.FreeWorker(d)
-			err = cmp.Or(err, save())
-		}
-		if isUnended || err != nil {
+		if !isAcknowledged {
 			c.unended.add(&d.Event)
 		}
 		if batchID != "" {
 			c.batches.note(batchID)
 		}
 	}()
-	err = c.callHandler(context.WithValue(ctx, callKey{}, state), state, d, next)
-	isUnended = false
-	return err
+	result := c.newRun(d, c).record(ctx, work)
+	isAcknowledged = result == nil
+	return result
 }
 
-// callHandler keeps the row up to date if the delivery doesn't reach a handler from [Handle].
-func (c *companion) callHandler(ctx context.Context, state *call, d *rheo.Delivery, next func(context.Context, *rheo.Delivery) error) error {
-	watched, isIgnored := storehook.WatchIgnored(ctx)
-	err := next(watched, d)
-	isInserted := jobtable.IsInserted(c.stream.Name(), d.ID)
-	switch {
-	case state.hasRow.Load():
-	case rheo.IsFailure(err) && (isInserted || rheohook.Jobs.IsRefusal(err)):
-		failure := err
-		err = c.handleJob(ctx, d, func(context.Context, *rheo.Delivery) error { return failure })
-	case err != nil:
-	case isIgnored.Load():
-		err = c.handleJob(ctx, d, markIgnored)
-	case isInserted:
-		c.warn(ctx, "a job has ended without jobs.Handle, so it can't be cancelled and its row is out of date",
-			fmt.Errorf("%w: register the type %q with jobs.Handle", rheo.ErrInvalid, d.Type))
+// cancelIgnored ends the job of an event that has a row from the time before its type was routed to [rheo.Ignore].
+func (c *companion) cancelIgnored(ctx context.Context, d *rheo.Delivery) error {
+	stream, err := c.findStream(ctx)
+	var rows []*jobtable.Row
+	if err == nil {
+		rows, err = c.table.FindRows(ctx, stream, c.group.Name(), []*match.Event{(*match.Event)(&d.Event)})
 	}
-	return err
-}
-
-var errIgnored = errors.New("the program ignores jobs of this type")
-
-// markIgnored stands in for the handler of a job that has been routed to rheo.Ignore.
-func markIgnored(ctx context.Context, _ *rheo.Delivery) error {
-	ctx.Value(runKey{}).(*run).isIgnored = true
-	return nil
+	if err != nil {
+		c.warn(ctx, "cannot look up the job of an ignored event; trying again", err)
+		return rheo.Release(time.Second)
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	return c.Record(ctx, d, func(context.Context, *rheo.Delivery, storehook.JobRun) error { return nil })
 }
 
 // SkipFinished returns nil after an error, because the handlers will skip those jobs too.

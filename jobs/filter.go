@@ -51,23 +51,21 @@ func (a *Admin) selectJobs(ctx context.Context, filter *Filter, isForChange bool
 }
 
 func (a *Admin) listSources(ctx context.Context, filter *Filter) (sources []jobtable.Source, err error) {
-	awaitPostponed(ctx)
-	infos, err := a.client.Streams(store.AllowPending(ctx))
+	streams, err := rheohook.Jobs.ReadStreams(a.client, ctx)
 	if err != nil {
 		return nil, err
 	}
 	hasGroup := false
 	for _, name := range filter.Streams {
-		i := slices.IndexFunc(infos, func(info rheo.StreamInfo) bool { return info.Name == name })
+		i := slices.IndexFunc(streams, func(stream *jobtable.Stream) bool { return stream.Name == name })
 		if i < 0 {
 			return nil, fmt.Errorf("%w: the stream %.300q does not exist", rheo.ErrNotFound, name)
 		}
-		if len(infos[i].JobTables) == 0 {
+		if len(streams[i].Queues) == 0 {
 			return nil, fmt.Errorf("%w: the stream %q has no job table", rheo.ErrNotFound, name)
 		}
 	}
-	for i := range infos {
-		stream := rheohook.Jobs.DescribeStream(&infos[i])
+	for _, stream := range streams {
 		if filter.Group != "" {
 			stream.Queues = slices.DeleteFunc(stream.Queues, func(q jobtable.Queue) bool { return q.Group != filter.Group })
 		}
@@ -76,11 +74,11 @@ func (a *Admin) listSources(ctx context.Context, filter *Filter) (sources []jobt
 			continue
 		}
 		hasGroup = true
-		pool, err := rheohook.Jobs.FindPool(a.client, ctx)
+		client, err := rheohook.Jobs.DescribeClient(a.client, ctx)
 		if err != nil {
 			return nil, err
 		}
-		for _, table := range jobtable.OpenQueues(ctx, pool, stream.Queues) {
+		for _, table := range jobtable.OpenQueues(ctx, client.Pool, stream.Queues) {
 			sources = append(sources, jobtable.Source{Table: table, Stream: stream})
 		}
 	}

@@ -100,7 +100,7 @@ func (t *Table[X]) InsertManyTx(ctx context.Context, tx X, requests []Request) (
 
 // insert returns the jobs' own IDs along with ErrAmbiguous.
 func (t *Table[X]) insert(ctx context.Context, jobs []*newJob) (inserted []Inserted, err error) {
-	err = t.own.pool.RunTx(ctx, func(ctx context.Context, tx jobtable.Tx) (err error) {
+	err = t.own.client.Pool.RunTx(ctx, func(ctx context.Context, tx jobtable.Tx) (err error) {
 		inserted, err = addJobs(ctx, tx, jobs)
 		return err
 	})

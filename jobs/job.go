@@ -81,13 +81,12 @@ func newNotFoundError(id string) error {
 
 // findRow returns nil unless one of this store's streams has the job, or no stream has claimed it.
 func (c *class) findRow(ctx context.Context, id string, detail jobtable.Detail) (found *jobtable.Row, err error) {
-	awaitPostponed(ctx)
 	rows, err := c.table.Find(ctx, detail, id)
 	r := rows[id]
 	if r == nil || r.StreamID == c.known.Load().ID || r.StreamID == "" {
 		return r, err
 	}
-	stream, err := c.pool.FindStream(ctx, r.Stream)
+	stream, err := c.client.Pool.FindStream(ctx, r.Stream)
 	switch {
 	case errors.Is(err, rheo.ErrNotFound):
 		return found, nil

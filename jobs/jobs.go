@@ -6,7 +6,7 @@
 //	...
 //	id, isNew, err := mail.Insert(ctx, Reset.New(userID, reset), 0)
 //	...
-//	handler := rheo.Route(jobs.Handle(mail, Reset, sendReset, rheo.Policy{MaxAttempts: 5}))
+//	handler := rheo.Route(Reset.Handle(sendReset).With(rheo.Policy{MaxAttempts: 5}))
 //	err = mail.Run(ctx, handler, nil)
 //
 // To find jobs, see their attempts, and retry or cancel many of them, use an [Admin]. See docs/guides/background-jobs.md
@@ -40,7 +40,7 @@ package jobs
 //   - Each start gives the row a new random version, and a save succeeds only if the row still has the version of its
 //     run. A handler that has lost its lease therefore can't overwrite the run that has replaced it.
 //
-// Read add.go, start.go, handle.go and workers.go first. A twin is another job with the same unique key. The rows and their SQL
+// Read add.go, run.go and workers.go first. A twin is another job with the same unique key. The rows and their SQL
 // are in internal/jobtable, and the store runs that SQL. The tests need drivers, and are in internal/tests/jobstest.
 
 import (
@@ -58,7 +58,7 @@ import (
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
-	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/internal/storehook"
 )
 
 // Options configures a [Table].
@@ -102,14 +102,13 @@ func newTable[X any](c *class, txs rheo.Transactor[X]) *Table[X] {
 	return &Table[X]{own: c, queue: &queue{byPriority: map[Priority]*class{Normal: c}}, txs: txs}
 }
 
-// queue is one stream of a Table, with its group.
+// class is one priority of a queue: a stream with its group.
 type class struct {
-	pool    jobtable.Pool
-	table   *jobtable.Table
-	group   *rheo.Group
-	stream  *rheo.Stream
-	process string
-	logger  *slog.Logger
+	client storehook.JobClient
+	table  *jobtable.Table
+	group  *rheo.Group
+	stream *rheo.Stream
+	logger *slog.Logger
 
 	classOf    string // the name of the table's own stream, unless this is it
 	isDeclared bool   // this process may insert into the stream
@@ -120,8 +119,8 @@ type class struct {
 	warnedAt sync.Map     // an *atomic.Int64 in Unix seconds for each message
 }
 
-// New is like [Open] for a group that you have created yourself, but its table has no priorities, raises no limits and
-// removes no old jobs. Both create or upgrade the SQL table. If you do that with your own migration tool (see [Schema]),
+// New is like [Open] for a group that you have created yourself, but its table has no priorities and removes no old
+// jobs. Both create or upgrade the SQL table. If you do that with your own migration tool (see [Schema]),
 // they need no right to create tables.
 //
 // Unless you have chosen an ordering for the group, New changes it to [rheo.OrderingNone], so that jobs with the same
@@ -146,21 +145,21 @@ func New[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], 
 	return newTable(c, txs), nil
 }
 
-// newQueue returns a queue that has yet to get its table.
-func newClass(pool jobtable.Pool, group *rheo.Group) *class {
+// newClass returns a class that has yet to get its table.
+func newClass(client storehook.JobClient, group *rheo.Group) *class {
 	stream := group.Stream()
-	logger, process := rheohook.Jobs.Describe(stream.Client())
-	logger = logger.With(slog.String("stream", stream.Name()), slog.String("group", group.Name()))
-	return &class{pool: pool, group: group, stream: stream, process: process, logger: logger, running: new(runningJobs)}
+	logger := client.Logger.With(slog.String("stream", stream.Name()), slog.String("group", group.Name()))
+	return &class{client: client, group: group, stream: stream, logger: logger, running: new(runningJobs)}
 }
 
 func openClass[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], name string) (*class, error) {
 	client := group.Stream().Client()
-	pool, err := rheohook.Jobs.FindPool(client, ctx)
+	described, err := rheohook.Jobs.DescribeClient(client, ctx)
 	if err != nil {
 		return nil, err
 	}
-	c := newClass(pool, group)
+	pool := described.Pool
+	c := newClass(described, group)
 	named, err := jobtable.OpenNamed(pool, name)
 	if err != nil {
 		return nil, err
@@ -183,9 +182,8 @@ func openClass[X any](ctx context.Context, group *rheo.Group, txs rheo.Transacto
 	if err != nil {
 		return nil, err
 	}
-	logger, _ := rheohook.Jobs.Describe(client)
 	for _, text := range advice {
-		logger.WarnContext(ctx, text)
+		described.Logger.WarnContext(ctx, text)
 	}
 	if _, err := c.refreshStream(ctx); err != nil {
 		return nil, err
@@ -217,12 +215,12 @@ func (c *class) asRecorded() jobtable.Queue {
 func (c *class) refreshStream(ctx context.Context) (*jobtable.Stream, error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
-	err := c.pool.RecordQueue(ctx, c.stream.Name(), c.asRecorded())
+	err := c.client.Pool.RecordQueue(ctx, c.stream.Name(), c.asRecorded())
 	// A process that only inserts jobs may lack the right. A worker then records the queue.
 	if err != nil && !errors.Is(err, rheo.ErrRefused) {
 		return nil, err
 	}
-	stream, err := c.pool.FindStream(ctx, c.stream.Name())
+	stream, err := c.client.Pool.FindStream(ctx, c.stream.Name())
 	if err != nil {
 		return nil, err
 	}
@@ -248,11 +246,9 @@ func (t *Table[X]) Stream() *rheo.Stream { return t.own.stream }
 
 // listSources returns the streams of this store that share the table.
 func (c *class) listSources(ctx context.Context) ([]jobtable.Source, error) {
-	awaitPostponed(ctx)
-	infos, err := c.stream.Client().Streams(store.AllowPending(ctx))
+	streams, err := rheohook.Jobs.ReadStreams(c.stream.Client(), ctx)
 	var sources []jobtable.Source
-	for i := range infos {
-		stream := rheohook.Jobs.DescribeStream(&infos[i])
+	for _, stream := range streams {
 		isInTable := func(other jobtable.Queue) bool { return other.Name == c.table.Name }
 		if stream.Name == c.stream.Name() || slices.ContainsFunc(stream.Queues, isInTable) {
 			sources = append(sources, jobtable.Source{Table: c.table, Stream: stream})

@@ -28,9 +28,6 @@ const (
 //
 // Beyond what it does for a table from [New], [Table.Run] then does the following:
 //
-//   - It raises the group's MaxAttempts and the consumer's HandlerTimeout to the highest of the policies that you have
-//     passed to [Handle]. The other types keep the limits that they would have had, until you set the group's
-//     MaxAttempts yourself. Group.Info shows the raised value, so leave it out if you pass that config to EnsureGroup.
 //   - It removes the jobs that finished longer ago than the stream's MaxAge. A job stays while its event is in the log or
 //     its batch is unfinished, and a failed job stays until you discard its dead letter.
 //   - It runs the jobs of every priority that the queue has, even one that only another process has asked for.
@@ -48,11 +45,11 @@ func open[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X
 			return nil, errkind.Invalidf("Options.Priorities", "has %q, must have only jobs.High, jobs.Normal and jobs.Low", priority)
 		}
 	}
-	pool, err := rheohook.Jobs.FindPool(client, ctx)
+	described, err := rheohook.Jobs.DescribeClient(client, ctx)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := jobtable.OpenNamed(pool, options.tableName()); err != nil { // before anything is created
+	if _, err := jobtable.OpenNamed(described.Pool, options.tableName()); err != nil { // before anything is created
 		return nil, err
 	}
 	info, err := createStream(ctx, client, name, &rheo.StreamConfig{MaxAge: defaultMaxAge})
@@ -67,12 +64,6 @@ func open[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X
 	config, err := createGroup(ctx, group, &rheo.GroupConfig{Ordering: rheo.OrderingNone})
 	if err != nil {
 		return nil, err
-	}
-	for _, table := range info.JobTables {
-		record := jobtable.Queue(table)
-		if record.Group == groupName && record.HasRaised(config.MaxAttempts) {
-			config.MaxAttempts = record.RaisedFrom // for new classes, which Run raises in its turn
-		}
 	}
 	c, err := openClass(ctx, group, txs, options.tableName())
 	if err != nil {
@@ -115,7 +106,7 @@ func createGroup(ctx context.Context, group *rheo.Group, config *rheo.GroupConfi
 	}
 	rheohook.Jobs.WantAll(group)
 	if info.HasDefaultOrdering {
-		info.Config.Ordering = rheo.OrderingNone // as openQueue will make it
+		info.Config.Ordering = rheo.OrderingNone // as openClass will make it
 	}
 	return info.Config, err
 }
@@ -150,7 +141,8 @@ func (c *class) createClass(ctx context.Context, streamConfig rheo.StreamConfig,
 	if err != nil {
 		return err
 	}
-	if len(info.JobTables) > 0 && rheohook.Jobs.DescribeStream(&info).ClassOf() != c.classOf {
+	isOfClass := func(table rheo.JobTable) bool { return table.ClassOf == c.classOf }
+	if len(info.JobTables) > 0 && !slices.ContainsFunc(info.JobTables, isOfClass) {
 		return fmt.Errorf("%w: the stream %q is a queue of its own, so it can't hold a priority; choose another name for this queue",
 			rheo.ErrConflict, info.Name)
 	}
@@ -160,7 +152,7 @@ func (c *class) createClass(ctx context.Context, streamConfig rheo.StreamConfig,
 	if _, err := createGroup(ctx, c.group, &groupConfig); err != nil {
 		return err
 	}
-	if err := c.pool.RecordQueue(ctx, c.stream.Name(), c.asRecorded()); err != nil { // refreshStream would ignore a refusal
+	if err := c.client.Pool.RecordQueue(ctx, c.stream.Name(), c.asRecorded()); err != nil { // refreshStream would ignore a refusal
 		return err
 	}
 	if _, err := c.refreshStream(ctx); err != nil {

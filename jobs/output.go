@@ -8,12 +8,13 @@ import (
 	"github.com/rheo-go/rheo/internal/jobtable"
 )
 
-// SetResult sets the Result of the job whose handler has ctx. It is saved when the handler returns, or by
-// [Table.CompleteTx], so call it before that. The result may be any bytes, and is stored whole. If the database refuses
-// it, for example because it exceeds MySQL's max_allowed_packet, the job ends without a result, and its Error says why.
+// SetResult sets the Result of the job whose handler has ctx. It is saved along with the job's outcome. The result
+// may be any bytes, and is stored whole. If the database refuses it, for example because it exceeds MySQL's
+// max_allowed_packet, the job ends without a result, and its Error says why.
 func SetResult(ctx context.Context, result string) {
 	if r, ok := ctx.Value(runKey{}).(*run); ok {
 		r.result.Store(&result)
+		r.isCompletedInTx.Store(false)
 	}
 	if test, ok := ctx.Value(testOutputKey{}).(testOutput); ok {
 		test.SetResult(result)
@@ -38,6 +39,7 @@ func SetProgress(ctx context.Context, progress string) {
 	progress = jobtable.FitProgress(progress)
 	if r, ok := ctx.Value(runKey{}).(*run); ok {
 		r.progress.Store(&progress)
+		r.isCompletedInTx.Store(false)
 	}
 	if test, ok := ctx.Value(testOutputKey{}).(testOutput); ok {
 		test.SetProgress(progress)

@@ -50,25 +50,24 @@ func withEntry(event rheo.Event, name, value string) rheo.Event {
 	return event
 }
 
-// classes is a table's queues, one for each priority, and what they have in common.
+// queue is a table's classes, one for each priority, and what they have in common.
 type queue struct {
 	byPriority map[Priority]*class // has only Normal unless isFromOpen is true; never changes after that
 	isFromOpen bool
 	periodic   periodicJobs
-	policies   highestPolicy
 }
 
-// newClass returns the queue for one of q's priorities, whose stream may not exist.
+// newPriorityClass returns the class for another priority of c's queue, whose stream may not exist.
 func (c *class) newPriorityClass(priority Priority) *class {
 	stream := c.stream.Client().Stream(jobtable.NameClass(c.stream.Name(), string(priority)))
-	class := newClass(c.pool, stream.Group(c.group.Name()))
+	class := newClass(c.client, stream.Group(c.group.Name()))
 	class.table = c.table
 	class.classOf = c.stream.Name()
 	class.running = c.running
 	return class
 }
 
-// list returns the queues, the most urgent first.
+// list returns the classes, the most urgent first.
 func (q *queue) list() (classes []*class) {
 	for _, priority := range priorities {
 		if c := q.byPriority[priority]; c != nil {
@@ -78,7 +77,7 @@ func (q *queue) list() (classes []*class) {
 	return classes
 }
 
-// find returns the queue that has a stream, or nil.
+// find returns the class that has a stream, or nil.
 func (q *queue) find(stream string) *class {
 	for _, c := range q.byPriority {
 		if c.stream.Name() == stream {
@@ -88,7 +87,7 @@ func (q *queue) find(stream string) *class {
 	return nil
 }
 
-// choose returns the queue for an event's priority, which it removes from the event.
+// choose returns the class for an event's priority, which it removes from the event.
 func (q *queue) choose(event *rheo.Event) (*class, error) {
 	priority := cmp.Or(Priority(event.Metadata[priorityEntry]), Normal)
 	c := q.byPriority[priority]

@@ -90,7 +90,7 @@ func (p *Plan) retryInGroup(ctx context.Context, group *rheo.Group, rows []*jobt
 // publishAgain retries a job whose event is gone. Swapping the row and appending the event are one transaction, so an
 // erasure that has cleared the row in between also prevents the append.
 func (p *Plan) publishAgain(ctx context.Context, stream *rheo.Stream, old *jobtable.Row, outcome *Outcome) error {
-	pool, err := rheohook.Jobs.FindPool(p.client, ctx)
+	client, err := rheohook.Jobs.DescribeClient(p.client, ctx)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (p *Plan) publishAgain(ctx context.Context, stream *rheo.Stream, old *jobta
 	runAt := time.UnixMicro(old.RunAt)
 	var isSwapped bool
 	var twin string
-	err = pool.RunTx(ctx, func(ctx context.Context, tx jobtable.Tx) (err error) {
+	err = client.Pool.RunTx(ctx, func(ctx context.Context, tx jobtable.Tx) (err error) {
 		row := *old
 		row.Repeat(0, 0)
 		isSwapped, twin, err = old.Table.SwapInTx(ctx, tx, old, &row)

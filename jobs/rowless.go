@@ -59,7 +59,7 @@ func (s *selection) findRowless(ctx context.Context, source jobtable.Source, gro
 	if !ok {
 		return nil, nil
 	}
-	pool, err := rheohook.Jobs.FindPool(s.client, ctx)
+	client, err := rheohook.Jobs.DescribeClient(s.client, ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (s *selection) findRowless(ctx context.Context, source jobtable.Source, gro
 	var page []*match.Event
 	lookUp := func() (err error) {
 		if len(page) > 0 && stream == nil {
-			stream, err = pool.FindStream(ctx, source.Stream.Name)
+			stream, err = client.Pool.FindStream(ctx, source.Stream.Name)
 		}
 		if len(page) == 0 || err != nil {
 			return err

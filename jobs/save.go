@@ -25,42 +25,47 @@ func (r *run) completeOutcome(o *jobtable.Outcome) {
 	o.Progress = r.progress.Load()
 }
 
-// saveUntilEnd saves the run's outcome, and returns the status that the job has afterwards. It keeps trying for as
-// long as the handler's context lasts, because giving up would run the job again.
+// saving is the status that a job has after a save, or else the error.
+type saving struct {
+	status Status
+	err    error
+}
+
+// save keeps trying for as long as the delivery's context lasts, because giving up would run the job again.
 //
 // A database can refuse a result in many ways, some of which look like an outage. The result is to blame if its save
 // keeps failing although other writes to the same row succeed.
-func (r *run) saveUntilEnd(ctx context.Context, o *jobtable.Outcome) (Status, error) {
+func (r *run) save(o *jobtable.Outcome) saving {
 	const maxRefusals = 3
-	defer pauseTimeout(r.delivery)()
+	defer r.lease.BeginQueueing()() // the table's statements don't count towards a timeout
 	r.completeOutcome(o)
-	if ctx.Err() == nil && r.saveWithOthers(ctx, o) {
-		return Status(o.Status), nil
+	if r.ctx.Err() == nil && r.saveWithOthers(r.ctx, o) {
+		return saving{status: Status(o.Status)}
 	}
 
-	saving, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	ctx, cancel := context.WithCancel(context.WithoutCancel(r.ctx))
 	defer cancel()
-	stop := context.AfterFunc(ctx, func() { time.AfterFunc(saveGrace, cancel) })
+	stop := context.AfterFunc(r.ctx, func() { time.AfterFunc(saveGrace, cancel) })
 	defer stop()
 	refusals := 0
 	isWritable := false
 	for failures := 1; ; failures++ {
-		saved, err := r.editRow(saving, func(row *jobtable.Row) bool { return row.End(o) })
-		if err == nil || errors.Is(err, errTakenOver) || saving.Err() != nil {
-			return saved, err
+		status, err := r.editRow(ctx, func(row *jobtable.Row) bool { return row.End(o) })
+		if err == nil || errors.Is(err, errTakenOver) || ctx.Err() != nil {
+			return saving{status: status, err: err}
 		}
 		if isWritable {
 			refusals++
 		}
 		isWritable = false
 		if refusals == maxRefusals && hasResult(o) {
-			r.dropResult(saving, o, err)
+			r.dropResult(ctx, o, err)
 			continue
 		}
-		r.class.warn(saving, "cannot save a job; trying again", err)
-		timing.WaitUnlessEnded(saveBackoff.Delay(failures), saving.Done())
+		r.warn(ctx, "cannot save a job; trying again", err)
+		timing.WaitUnlessEnded(saveBackoff.Delay(failures), ctx.Done())
 		if hasResult(o) {
-			_, err = r.editRow(saving, func(row *jobtable.Row) bool { return row.Version == o.Version })
+			_, err = r.editRow(ctx, func(row *jobtable.Row) bool { return row.Version == o.Version })
 			isWritable = err == nil
 		}
 	}
@@ -74,7 +79,7 @@ func (r *run) saveWithOthers(ctx context.Context, o *jobtable.Outcome) bool {
 	if row.IsCancelRequested || !row.End(o) {
 		return false
 	}
-	isSwapped, _ := r.class.table.TrySwap(ctx, r.row, &row) // the caller tries again on its own
+	isSwapped, _ := r.table.TrySwap(ctx, r.row, &row) // the caller tries again on its own
 	return isSwapped
 }
 
@@ -82,7 +87,7 @@ func (r *run) saveWithOthers(ctx context.Context, o *jobtable.Outcome) bool {
 func (r *run) editRow(ctx context.Context, edit jobtable.Edit) (Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
-	row, _, err := r.class.table.EditLocked(ctx, r.row.StreamID, r.row.ID, edit)
+	row, _, err := r.table.EditLocked(ctx, r.row.StreamID, r.row.ID, edit)
 	switch {
 	case err != nil:
 		return "", err
@@ -93,48 +98,10 @@ func (r *run) editRow(ctx context.Context, edit jobtable.Edit) (Status, error) {
 }
 
 func (r *run) dropResult(ctx context.Context, o *jobtable.Outcome, refusal error) {
-	r.class.warn(ctx, "the database has refused a job's result, so the job ends without it", refusal)
+	r.warn(ctx, "the database has refused a job's result, so the job ends without it", refusal)
 	o.Result = new(string)
 	if o.Failure != "" {
 		o.Failure += "; "
 	}
 	o.Failure += "the database has refused the result: " + refusal.Error()
-}
-
-// completeIn saves a success in the handler's transaction.
-func (r *run) completeIn(ctx context.Context, tx jobtable.Tx) (err error) {
-	o := &jobtable.Outcome{Status: jobtable.Succeeded}
-	r.completeOutcome(o)
-	end := func() error { return r.endIn(ctx, tx, o) }
-	if hasResult(o) || o.Progress != nil {
-		err = r.class.table.WithSavepoint(ctx, tx, end)
-	} else {
-		err = end()
-	}
-	if o.Progress != nil && r.class.table.IsSerializationFailure(err) {
-		return nil // the progress was saved after the transaction's snapshot, so the success is saved after the commit
-	}
-	if hasResult(o) && jobtable.IsRefusal(err) {
-		r.dropResult(ctx, o, err)
-		err = end()
-	}
-	if err == nil {
-		r.hasCompleteTx.Store(true)
-	}
-	return err
-}
-
-func (r *run) endIn(ctx context.Context, tx jobtable.Tx, o *jobtable.Outcome) error {
-	table := r.class.table
-	row := *r.row
-	row.End(o)
-	isSwapped, _, err := table.SwapInTx(ctx, tx, r.row, &row)
-	if err != nil || isSwapped {
-		return err
-	}
-	_, isEdited, err := table.EditInTx(ctx, tx, row.StreamID, row.ID, func(row *jobtable.Row) bool { return row.End(o) })
-	if err == nil && !isEdited {
-		return errTakenOver
-	}
-	return err
 }

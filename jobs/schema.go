@@ -47,14 +47,14 @@ func (a *Admin) Migrate(ctx context.Context, tables ...string) ([]Migrated, erro
 }
 
 func (a *Admin) migrate(ctx context.Context, names []string) (migrated []Migrated, err error) {
-	pool, err := rheohook.Jobs.FindPool(a.client, ctx)
+	client, err := rheohook.Jobs.DescribeClient(a.client, ctx)
 	if errors.Is(err, rheo.ErrUnsupported) && len(names) == 0 {
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	tables, err := a.listTablesToMigrate(ctx, pool, names)
+	tables, err := a.listTablesToMigrate(ctx, client.Pool, names)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (a *Admin) migrate(ctx context.Context, names []string) (migrated []Migrate
 		result := Migrated{Table: table.Name}
 		result.WasUpgraded, err = table.Upgrade(ctx)
 		if err == nil {
-			result.Advice, err = claimRows(ctx, a.client, pool, table, true)
+			result.Advice, err = claimRows(ctx, a.client, client.Pool, table, true)
 		}
 		if err != nil {
 			return migrated, err

@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/consumer"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/match"
-	"github.com/rheo-go/rheo/internal/rheohook"
 )
 
 // Before a handler runs, its job's row must say so. For the first delivery of an inserted job, the event tells us what
@@ -24,31 +23,33 @@ var (
 	errTwinIsStopping = errors.New("a cancelled twin is still running")
 )
 
-// starter starts the job of one delivery.
-type starter struct {
-	*class
-	delivery *rheo.Delivery
-	event    *match.Event
-	owner    *jobtable.Stream
-	version  int64
+// start marks the job as running.
+func (r *run) start(ctx context.Context) (err error) {
+	defer r.lease.BeginQueueing()() // the table's statements don't count towards a timeout
+	r.owner, err = r.findOwner(ctx)
+	if err == nil {
+		r.row, err = r.startRow(ctx)
+	}
+	return err
 }
 
-// startJob marks the delivery's job as running, and returns its row.
-func (c *class) startJob(ctx context.Context, d *rheo.Delivery) (row *jobtable.Row, err error) {
-	defer pauseTimeout(d)()
-	s := &starter{class: c, delivery: d, event: (*match.Event)(&d.Event), owner: c.known.Load(), version: rand.Int64()}
-	if state, ok := ctx.Value(callKey{}).(*call); ok {
-		s.owner, err = state.consumer.findStream(ctx)
-	} else if s.owner == nil { // a class that only another process has asked for
-		s.owner, err = c.refreshStream(ctx)
+// findOwner returns the stream to which the job's row belongs.
+func (r *run) findOwner(ctx context.Context) (*jobtable.Stream, error) {
+	if r.companion != nil {
+		return r.companion.findStream(ctx)
 	}
-	if err != nil {
-		return nil, err
+	if stream := r.known.Load(); stream != nil {
+		return stream, nil
 	}
-	id := s.owner.JobID(d.ID)
-	c.running.awaitSave(ctx, id)
-	if id == d.ID && jobtable.IsInserted(s.owner.Name, id) && d.Attempt == 1 && d.Progress == "" {
-		row, err = s.startInserted(ctx, id)
+	return r.refreshStream(ctx) // a class that only another process has asked for
+}
+
+func (r *run) startRow(ctx context.Context) (row *jobtable.Row, err error) {
+	d := r.delivery
+	id := r.owner.JobID(d.ID)
+	r.running.awaitSave(ctx, id)
+	if id == d.ID && jobtable.IsInserted(r.owner.Name, id) && d.Attempt == 1 && d.Progress == "" {
+		row, err = r.startInserted(ctx, id)
 		if row != nil || err != nil {
 			return row, err
 		}
@@ -57,61 +58,63 @@ func (c *class) startJob(ctx context.Context, d *rheo.Delivery) (row *jobtable.R
 	defer cancel()
 	const maxReads = 3 // each class can have an event with this ID
 	for range maxReads {
-		row, err = s.readAndStart(ctx)
+		row, err = r.readAndStart(ctx)
 		if !errors.Is(err, errIDTaken) {
 			break
 		}
 	}
 	if errors.Is(err, jobtable.ErrStreamChanged) { // for the next delivery, because this one may be from the deleted stream
-		_, _ = c.refreshStream(ctx)
+		_, _ = r.refreshStream(ctx)
 	}
 	return row, err
 }
 
 // startInserted returns nil unless it is known to have started the job.
-func (s *starter) startInserted(ctx context.Context, id string) (started *jobtable.Row, err error) {
-	inserted := s.table.NewRow(s.owner, s.group.Name(), id, s.event, time.Time{})
-	isTwinStopping, err := s.table.HasStoppingTwin(ctx, inserted)
+func (r *run) startInserted(ctx context.Context, id string) (started *jobtable.Row, err error) {
+	inserted := r.table.NewRow(r.owner, r.group.Name(), id, r.event, time.Time{})
+	isTwinStopping, err := r.table.HasStoppingTwin(ctx, inserted)
 	if err != nil || isTwinStopping {
 		return nil, err
 	}
-	row := s.newRun(inserted)
-	isSwapped, _ := s.table.TrySwap(ctx, inserted, row) // reading the row shows what has happened
+	row := r.beginRow(inserted)
+	isSwapped, _ := r.table.TrySwap(ctx, inserted, row) // reading the row shows what has happened
 	if isSwapped {
 		started = row
 	}
 	return started, nil
 }
 
-func (s *starter) newRun(old *jobtable.Row) *jobtable.Row {
+// beginRow returns a copy of the row that belongs to this run.
+func (r *run) beginRow(old *jobtable.Row) *jobtable.Row {
+	r.before = old
 	row := *old
-	row.Start(s.event, s.version, s.delivery.Attempt, s.process)
+	row.Start(r.event, r.version, r.delivery.Attempt, r.client.Process)
 	return &row
 }
 
-func (s *starter) readAndStart(ctx context.Context) (*jobtable.Row, error) {
-	slots, err := s.table.FindSlots(ctx, s.owner, s.group.Name(), []*match.Event{s.event})
+func (r *run) readAndStart(ctx context.Context) (*jobtable.Row, error) {
+	slots, err := r.table.FindSlots(ctx, r.owner, r.group.Name(), []*match.Event{r.event})
 	switch {
 	case err != nil:
 		return nil, err
 	case slots[0].IsDuplicate:
 		return nil, errSkipped
 	case slots[0].Row == nil:
-		return s.addRunning(ctx, slots[0].ID)
-	case slots[0].Row.Version == s.version: // the first statement has worked, but its reply was lost
+		return r.addRunning(ctx, slots[0].ID)
+	case slots[0].Row.Version == r.version: // the first statement has worked, but its reply was lost
 		return slots[0].Row, nil
 	}
-	return s.takeOver(ctx, slots[0].Row)
+	return r.takeOver(ctx, slots[0].Row)
 }
 
 // addRunning gives a row to an event from Append, Schedule or Repeat.
-func (s *starter) addRunning(ctx context.Context, id string) (*jobtable.Row, error) {
-	queued := s.table.NewRow(s.owner, s.group.Name(), id, s.event, s.delivery.Timestamp)
+func (r *run) addRunning(ctx context.Context, id string) (*jobtable.Row, error) {
+	queued := r.table.NewRow(r.owner, r.group.Name(), id, r.event, r.delivery.Timestamp)
 	if queued.IsUnique {
-		return s.addUnique(ctx, queued)
+		return r.addUnique(ctx, queued)
 	}
-	row := s.newRun(queued)
-	isAdded, _, err := s.table.Add(ctx, row)
+	row := r.beginRow(queued)
+	isAdded, _, err := r.table.Add(ctx, row)
 	if err == nil && !isAdded {
 		err = errIDTaken
 	}
@@ -120,13 +123,13 @@ func (s *starter) addRunning(ctx context.Context, id string) (*jobtable.Row, err
 
 // addUnique takes the key before it starts the job, because only then can it tell whether a cancelled twin is running.
 // If a twin holds the key, the job is cancelled, so that the duplicate leaves a trace.
-func (s *starter) addUnique(ctx context.Context, row *jobtable.Row) (*jobtable.Row, error) {
-	row.Locate(s.event)
-	row.Attempt = s.delivery.Attempt
-	isAdded, twin, err := s.table.Add(ctx, row)
+func (r *run) addUnique(ctx context.Context, row *jobtable.Row) (*jobtable.Row, error) {
+	row.Locate(r.event)
+	row.Attempt = r.delivery.Attempt
+	isAdded, twin, err := r.table.Add(ctx, row)
 	if err == nil && twin != "" {
 		row.Skip(describeTwin(twin))
-		isAdded, _, err = s.table.Add(ctx, row)
+		isAdded, _, err = r.table.Add(ctx, row)
 	}
 	switch {
 	case err != nil:
@@ -134,7 +137,7 @@ func (s *starter) addUnique(ctx context.Context, row *jobtable.Row) (*jobtable.R
 	case !isAdded:
 		return nil, errIDTaken
 	}
-	return s.takeOver(ctx, row)
+	return r.takeOver(ctx, row)
 }
 
 // isOver reports whether a job's event needs no more than an acknowledgement.
@@ -143,33 +146,33 @@ func isOver(r *jobtable.Row) bool {
 }
 
 // takeOver starts a job whose row the caller has just read.
-func (s *starter) takeOver(ctx context.Context, old *jobtable.Row) (_ *jobtable.Row, err error) {
+func (r *run) takeOver(ctx context.Context, old *jobtable.Row) (_ *jobtable.Row, err error) {
 	if isOver(old) {
 		return nil, errSkipped
 	}
 	if old.Status == jobtable.Running || old.Status == jobtable.Failed {
-		if err := s.checkLease(ctx); err != nil {
+		if err := r.checkLease(ctx); err != nil {
 			return nil, err
 		}
 	}
 	if old.IsCancelRequested || old.IsErased {
-		return nil, s.skipJob(ctx, old, "")
+		return nil, r.skipJob(ctx, old, "")
 	}
 	if old.IsUnique && old.UniqueKey == "" {
-		old, err = s.takeKey(ctx, old)
+		old, err = r.takeKey(ctx, old)
 		if err != nil {
 			return nil, err
 		}
 	}
-	isTwinStopping, err := s.table.HasStoppingTwin(ctx, old)
+	isTwinStopping, err := r.table.HasStoppingTwin(ctx, old)
 	if err != nil {
 		return nil, err
 	}
 	if isTwinStopping {
 		return nil, errTwinIsStopping
 	}
-	row := s.newRun(old)
-	isSwapped, _, err := s.table.Swap(ctx, old, row)
+	row := r.beginRow(old)
+	isSwapped, _, err := r.table.Swap(ctx, old, row)
 	if err == nil && !isSwapped {
 		err = errTakenOver
 	}
@@ -177,15 +180,15 @@ func (s *starter) takeOver(ctx context.Context, old *jobtable.Row) (_ *jobtable.
 }
 
 // takeKey returns the row of a unique job that had failed, once it has its key again.
-func (s *starter) takeKey(ctx context.Context, old *jobtable.Row) (*jobtable.Row, error) {
+func (r *run) takeKey(ctx context.Context, old *jobtable.Row) (*jobtable.Row, error) {
 	row := *old
 	row.WaitWithKey()
-	isSwapped, twin, err := s.table.Swap(ctx, old, &row)
+	isSwapped, twin, err := r.table.Swap(ctx, old, &row)
 	switch {
 	case err != nil:
 		return nil, err
-	case twin != "" && rheohook.Jobs.IsStrict(s.delivery): // a rejected event would block the twin behind it forever
-		return nil, s.skipJob(ctx, old, describeTwin(twin))
+	case twin != "" && r.isStrict(): // a rejected event would block the twin behind it forever
+		return nil, r.skipJob(ctx, old, describeTwin(twin))
 	case twin != "":
 		return nil, &twinError{twin}
 	case !isSwapped:
@@ -202,11 +205,11 @@ func (e *twinError) Error() string {
 }
 
 // skipJob marks a job as cancelled, with no event left to come, and returns errSkipped if that has worked.
-func (s *starter) skipJob(ctx context.Context, old *jobtable.Row, reason string) error {
+func (r *run) skipJob(ctx context.Context, old *jobtable.Row, reason string) error {
 	row := *old
-	row.Locate(s.event)
+	row.Locate(r.event)
 	row.Skip(reason)
-	isSwapped, _, err := s.table.Swap(ctx, old, &row)
+	isSwapped, _, err := r.table.Swap(ctx, old, &row)
 	switch {
 	case err != nil:
 		return err
@@ -218,19 +221,10 @@ func (s *starter) skipJob(ctx context.Context, old *jobtable.Row, reason string)
 
 // checkLease keeps a process that stalled after its fetch from taking the row away from the run that has replaced it.
 // If the lease is lost after this check, the row's revision decides the race.
-func (s *starter) checkLease(ctx context.Context) error {
-	holdsLease, err := rheohook.Jobs.HoldsLease(s.group, ctx, &s.delivery.Event)
+func (r *run) checkLease(ctx context.Context) error {
+	holdsLease, err := consumer.RunOf(r.lease).HoldsLease(ctx, r.lease)
 	if err == nil && !holdsLease {
 		return errTakenOver
 	}
 	return err
-}
-
-// pauseTimeout keeps the table's statements from counting towards the delivery's HandlerTimeout.
-func pauseTimeout(d *rheo.Delivery) (resume func()) {
-	pause := rheohook.Funcs.HandlerOf(d).BeginQueueing
-	if pause == nil {
-		return func() {}
-	}
-	return pause()
 }

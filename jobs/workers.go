@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -11,15 +10,21 @@ import (
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
 // Run runs the queue's jobs until ctx is cancelled, and then shuts down as [rheo.Consumer.Run] does. The options'
 // Concurrency is the number of workers, which all priorities share, whereas RateLimit and MaxInFlight apply to each.
 //
+// Any handler will do. Run skips cancelled jobs, and keeps each job's row up to date around the handler and its
+// middleware. No transaction is open meanwhile, and if the database is unreachable afterwards, the job waits to be saved
+// instead of running again. By the time a policy's OnLastFailure is called, the job is [Failed] and its key is free. The
+// function isn't called for a cancelled job. A job's last attempt is final even during an outage.
+//
 // Run also adds the periodic jobs from [Table.Repeat], and starts the last job of each batch that has finished. It
 // finishes the jobs whose handlers don't learn of their end, such as a job that keeps crashing its process, and keeps
-// cancelled jobs from using up a rate. For a table from [Open], it raises limits and removes old jobs as well.
+// cancelled jobs from using up a rate. For a table from [Open], it removes old jobs as well.
 func (t *Table[X]) Run(ctx context.Context, handler rheo.Handler, options *rheo.ConsumerOptions) error {
 	return t.NewConsumer(handler, options).Run(ctx)
 }
@@ -28,27 +33,27 @@ func (t *Table[X]) Run(ctx context.Context, handler rheo.Handler, options *rheo.
 // [rheo.Consumer.Drain], which covers all priorities and the last job of every batch that has finished.
 func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptions) *rheo.Consumer {
 	w := &workers{queue: t.queue, own: t.own, batches: newBatchWatcher(t.queue)}
-	o := *cmp.Or(options, new(rheo.ConsumerOptions))
-	attempts, timeout := t.queue.policies.read()
-	w.highestAttempts = attempts
-	formerTimeout := raiseTimeout(&o, timeout)
+	hasOneWorker := options != nil && options.Concurrency == 1
 	pool := new(consumer.Pool)
-	for _, c := range t.queue.list() {
-		c := &companion{class: c, batches: w.batches, formerTimeout: formerTimeout, inPool: pool.AddClass(), hasOneWorker: o.Concurrency == 1}
-		c.consumer = rheo.NewConsumer(c.group, handler, &o)
-		rheohook.Jobs.SetCompanion(c.consumer, c, c.inPool)
+	for _, class := range t.queue.list() {
+		c := &companion{class: class, batches: w.batches, inPool: pool.AddClass(), hasOneWorker: hasOneWorker, hasOnlyJobs: t.queue.isFromOpen}
+		c.consumer = rheo.NewConsumer(class.group, handler, options)
+		rheohook.Jobs.Attach(c.consumer, queueParts{Companion: c, Class: c.inPool})
 		w.companions = append(w.companions, c)
 	}
-	return rheohook.Jobs.NewQueueConsumer(w)
+	whole := new(rheo.Consumer)
+	rheohook.Jobs.Attach(whole, queueParts{Queue: w})
+	return whole
 }
+
+type queueParts = storehook.QueueParts[rheo.Delivery, rheo.DrainResult, rheo.Health]
 
 // workers runs a consumer for each of a table's classes. It implements [storehook.Queue].
 type workers struct {
-	queue           *queue
-	own             *class
-	companions      []*companion // the most urgent first
-	batches         *batchWatcher
-	highestAttempts int
+	queue      *queue
+	own        *class
+	companions []*companion // the most urgent first
+	batches    *batchWatcher
 }
 
 func (w *workers) Run(ctx context.Context) error {
@@ -71,8 +76,6 @@ func (w *workers) Run(ctx context.Context) error {
 		for _, c := range w.companions {
 			tasks.start(c.keepRemoving)
 		}
-	}
-	if w.queue.isFromOpen || w.companions[0].formerAttempts.Load() != 0 {
 		w.followSettings(ctx, tasks)
 	}
 	<-ctx.Done()
@@ -80,7 +83,7 @@ func (w *workers) Run(ctx context.Context) error {
 	return tasks.stop()
 }
 
-// followSettings rereads the attempts, and starts the classes that other processes add, until ctx is cancelled.
+// followSettings rereads the retention, and starts the classes that other processes add, until ctx is cancelled.
 func (w *workers) followSettings(ctx context.Context, tasks *taskGroup) {
 	repeatAfterWait(ctx, sweepInterval, func(ctx context.Context) {
 		existing, err := w.prepare(ctx)
@@ -114,47 +117,39 @@ func (c *companion) excuseDeletion(err error) error {
 
 const cannotPrepare = "cannot read the queue's settings; trying again"
 
-// prepare returns the classes to run. For a table from Open, it reads their retention and raises their attempts.
+// prepare returns the classes to run. For a table from Open, it reads their retention.
 func (w *workers) prepare(ctx context.Context) (existing []*companion, err error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
 	if !w.queue.isFromOpen {
-		return w.companions, w.companions[0].readFormerAttempts(ctx)
+		return w.companions, nil
 	}
 	var names []string
 	for _, c := range w.companions {
 		names = append(names, c.stream.Name())
 	}
-	infos, err := rheohook.Jobs.ReadStreams(w.own.stream.Client(), ctx, names...)
+	streams, err := rheohook.Jobs.ReadStreams(w.own.stream.Client(), ctx, names...)
 	if err != nil {
 		return nil, err
 	}
 	for _, c := range w.companions {
-		record, maxAge, isRecorded := c.findRecord(infos)
+		maxAge, isRecorded := c.findMaxAge(streams)
 		c.maxAge.Store(int64(maxAge))
-		if !isRecorded && !c.isDeclared {
-			continue
+		if isRecorded || c.isDeclared {
+			existing = append(existing, c)
 		}
-		err := c.raiseAttempts(ctx, record, w.highestAttempts)
-		if err != nil && !errors.Is(err, rheo.ErrNotFound) { // the consumer reports that
-			return nil, err
-		}
-		existing = append(existing, c)
 	}
 	return existing, nil
 }
 
-// findRecord returns what the queue's stream says about it.
-func (c *class) findRecord(infos []rheo.StreamInfo) (record jobtable.Queue, maxAge time.Duration, isRecorded bool) {
-	for i := range infos {
-		for _, table := range infos[i].JobTables {
-			isOwn := table.Name == c.table.Name && table.Group == c.group.Name() && table.ClassOf == c.classOf
-			if isOwn && infos[i].Name == c.stream.Name() {
-				return jobtable.Queue(table), infos[i].Config.MaxAge, true
-			}
+// findMaxAge returns false unless one of the streams is the class's own, and records it.
+func (c *class) findMaxAge(streams []*jobtable.Stream) (maxAge time.Duration, isRecorded bool) {
+	for _, stream := range streams {
+		if stream.Name == c.stream.Name() && stream.HasQueue(c.table.Name, c.group.Name()) && stream.ClassOf() == c.classOf {
+			return stream.MaxAge, true
 		}
 	}
-	return c.asRecorded(), 0, false
+	return 0, false
 }
 
 // Health is that of the queue's own consumer, unless another class has trouble.

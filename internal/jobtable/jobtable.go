@@ -120,6 +120,7 @@ type Stream struct {
 	Key        int64 // lets a statement check that the stream still exists
 	CreatedAt  int64 // in microseconds since 1970
 	Partitions int
+	MaxAge     time.Duration // unset by [Conn.FindStream]
 	Queues     []Queue
 	// QueueID is set for the stream of a priority class, and is the ID of the queue's own stream. Only
 	// [Conn.FindStream] knows it.

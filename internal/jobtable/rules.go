@@ -51,6 +51,8 @@ type Outcome struct {
 	// Failure becomes the job's error, and Interruption only the attempt's. Both may be empty.
 	Failure, Interruption string
 	Result, Progress      *string
+	// BeforeStart is set if the process has left the job to another one, so that the run doesn't count as an attempt.
+	BeforeStart *Row
 }
 
 // End saves a run's outcome. If somebody has asked to cancel the job, only a success counts.
@@ -84,8 +86,20 @@ func (r *Row) End(o *Outcome) bool {
 	r.Status = status
 	if r.IsFinished() {
 		r.finish(status)
+	} else if o.BeforeStart != nil {
+		r.undoStart(o.BeforeStart)
 	}
 	return true
+}
+
+func (r *Row) undoStart(before *Row) {
+	earlier := *before
+	earlier.abandonRun()
+	r.setAttempts(earlier.Attempts())
+	r.Attempt = before.Attempt
+	if before.Status == Retrying {
+		r.Status = Retrying
+	}
 }
 
 // finish is for a job whose event needs no more than an acknowledgement.

@@ -15,6 +15,5 @@ var Funcs = storehook.Registered.(storehook.Funcs[
 
 // Jobs is like Funcs, for the functions that package jobs needs.
 var Jobs = storehook.RegisteredForJobs.(storehook.JobFuncs[
-	rheo.Client, rheo.Stream, rheo.Group, rheo.Consumer, rheo.Event, rheo.Delivery, rheo.Filter, rheo.Tx, rheo.StreamInfo, rheo.DrainResult, rheo.Health,
-	rheo.Policy, rheo.Handler,
+	rheo.Client, rheo.Stream, rheo.Group, rheo.Consumer, rheo.Event, rheo.Delivery, rheo.Filter, rheo.Tx, rheo.DrainResult, rheo.Health, rheo.TypeHandler,
 ])

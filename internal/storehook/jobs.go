@@ -7,26 +7,21 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/store"
 )
 
 // JobFuncs is like [Funcs], for what only package jobs needs.
-type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, StreamInfo, DrainResult, Health, Policy, Handler any] struct {
-	// Describe returns the client's logger and process name.
-	Describe func(c *Client) (logger *slog.Logger, process string)
-	// DescribeStream leaves out what only a new row needs.
-	DescribeStream func(info *StreamInfo) *jobtable.Stream
-	// ReadStreams describes those of the streams that exist, without what retention would remove.
-	ReadStreams func(c *Client, ctx context.Context, names ...string) ([]StreamInfo, error)
-	// FindPool returns the store's connections for job tables.
-	FindPool func(c *Client, ctx context.Context) (jobtable.Pool, error)
-	// BindTx is like FindPool, for the user's transaction.
+type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, DrainResult, Health, TypeHandler any] struct {
+	// DescribeClient returns rheo.ErrUnsupported if the client's store can't keep jobs.
+	DescribeClient func(c *Client, ctx context.Context) (JobClient, error)
+	// ReadStreams describes those of the streams that exist, or all streams if it gets no names.
+	ReadStreams func(c *Client, ctx context.Context, names ...string) ([]*jobtable.Stream, error)
+	// BindTx lets the job table's statements run in the user's transaction.
 	BindTx func(c *Client, ctx context.Context, tx Tx) (jobtable.Tx, error)
-	// PrepareEvent validates an event and fills in its defaults, as an append would.
-	PrepareEvent func(s *Stream, e *Event) error
-	// CheckDueTime validates the time of a scheduled event.
-	CheckDueTime func(at, now time.Time) error
+	// PrepareEvent validates an event and its due time, and fills in its defaults, as an append would.
+	PrepareEvent func(s *Stream, e *Event, dueAt time.Time) error
 	// ParseFilter validates a filter, as strictly as an erasure does if isForChange is true.
 	ParseFilter func(f Filter, isForChange bool) ([]store.Predicate, error)
 	// Erase is rheo.Stream.Erase, but returns the number of erased jobs.
@@ -46,27 +41,31 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, Stre
 	ListUnfinished func(g *Group, ctx context.Context, f Filter, withScheduled bool) iter.Seq2[Event, error]
 	// Reopen redelivers the events of jobs that are to run again.
 	Reopen func(g *Group, ctx context.Context, fates []jobtable.Fate) error
-	// HoldsLease asks the store whether this process has the event in flight.
-	HoldsLease func(g *Group, ctx context.Context, e *Event) (bool, error)
 	// WantAll counts as a call of EnsureGroup without a filter, but doesn't contact the store.
 	WantAll func(g *Group)
 
-	// ApplyPolicy is rheo.TypeHandler.With for a payload that has been decoded.
-	ApplyPolicy func(p *Policy, handler Handler) Handler
-	// IsStrict reports whether the delivery's group has StrictOrder.
-	IsStrict func(d *Delivery) bool
-	// IsAckedTx reports whether rheo.AckTx has accepted the delivery.
-	IsAckedTx func(d *Delivery) bool
-	// IsRefusal reports whether a handler's error says that the program doesn't understand the event.
-	IsRefusal func(err error) bool
-	// FreeWorker lets the pool start its next job, although the delivery's handler has yet to return.
-	FreeWorker func(d *Delivery)
-	// SetTimeout replaces the HandlerTimeout for the delivery, counting from now.
-	SetTimeout func(d *Delivery, timeout time.Duration)
-	// SetCompanion makes a consumer that of one class of a job table.
-	SetCompanion func(c *Consumer, companion Companion[Delivery], class *consumer.Class)
-	// NewQueueConsumer returns a consumer that passes all calls to the queue.
-	NewQueueConsumer func(queue Queue[DrainResult, Health]) *Consumer
+	// LeaseOf returns the lease of a delivery that came from a consumer or a receiver.
+	LeaseOf func(d *Delivery) *lease.Lease
+	// WithRecorder makes the handler's deliveries jobs. A queue's consumer records them itself. For any other,
+	// findRecorder is called, and returns nil if the delivery is no job.
+	WithRecorder func(h TypeHandler, findRecorder func(*Delivery) Recorder[Delivery]) TypeHandler
+	// Attach gives a consumer that hasn't run yet its part in a queue.
+	Attach func(c *Consumer, parts QueueParts[Delivery, DrainResult, Health])
+}
+
+// JobClient is what package jobs needs of a client.
+type JobClient struct {
+	Pool    jobtable.Pool // the store's connections
+	Logger  *slog.Logger
+	Process string
+}
+
+// QueueParts is what package jobs attaches to a consumer. The user's consumer has only Queue, and that of each priority
+// has the other two.
+type QueueParts[Delivery, DrainResult, Health any] struct {
+	Queue     Queue[DrainResult, Health]
+	Companion Companion[Delivery]
+	Class     *consumer.Class
 }
 
 // Queue has the methods of a consumer, for all classes of a job table.
@@ -78,14 +77,35 @@ type Queue[DrainResult, Health any] interface {
 
 // Companion is what a job table adds to the consumer of each class.
 type Companion[Delivery any] interface {
+	Recorder[Delivery]
+	// Handle gets every delivery of the consumer, and passes those that are jobs to Record.
+	Handle(ctx context.Context, d *Delivery, work Work[Delivery]) error
+	// SkipFinished reports which of the deliveries need no more than an acknowledgement.
+	SkipFinished(ctx context.Context, deliveries []*Delivery) []bool
 	// Start begins the work that goes on for as long as the consumer runs.
 	Start(ctx context.Context) (stop func())
 	// AfterDrain catches up on that work.
 	AfterDrain(ctx context.Context)
-	// Handle wraps whatever decides a delivery's outcome, which is the handler or the consumer's refusal of the event.
-	Handle(ctx context.Context, d *Delivery, next func(context.Context, *Delivery) error) error
-	// SkipFinished reports which of the deliveries need no more than an acknowledgement.
-	SkipFinished(ctx context.Context, deliveries []*Delivery) []bool
+}
+
+// Recorder keeps the rows of one class's jobs.
+type Recorder[Delivery any] interface {
+	// Record marks the delivery's job as running, calls work unless the job has finished, and saves the outcome. It returns
+	// the result for the consumer.
+	Record(ctx context.Context, d *Delivery, work Work[Delivery]) error
+}
+
+// Work calls the user's handler, or refuses an event that the program's filter excludes. The run is nil if the delivery is
+// no job.
+type Work[Delivery any] func(ctx context.Context, d *Delivery, run JobRun) error
+
+// JobRun is one call of a job's handler, as a policy and rheo.InTx see it.
+type JobRun interface {
+	// Fail saves that the job has failed for good. It returns false if the job has ended in another way, such as by a
+	// cancellation.
+	Fail(failure error) bool
+	// CompleteAfter calls work, and if that returns nil, saves the job's success in the same transaction.
+	CompleteAfter(ctx context.Context, tx jobtable.Tx, work func() error) error
 }
 
 // RegisteredForJobs holds the [JobFuncs] that package rheo has filled in.

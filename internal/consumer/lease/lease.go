@@ -49,6 +49,7 @@ type Lease struct {
 	isIsolationOver atomic.Bool // see EndIsolation
 	isAwaited       atomic.Bool // see Manager.AwaitSettlement
 	isEarly         atomic.Bool // see SetEarly
+	isIgnored       atomic.Bool // see Ignore
 	isDuplicate     bool        // see Duplicate; never changes
 
 	state atomicEnum[state]
@@ -85,6 +86,12 @@ func (l *Lease) SetProbe(isProbe bool) { l.isProbe.Store(isProbe) }
 
 // IsProbe returns the value set by SetProbe.
 func (l *Lease) IsProbe() bool { return l.isProbe.Load() }
+
+// Ignore records that the event has reached rheo.Ignore, whose result is nil like that of a success.
+func (l *Lease) Ignore() { l.isIgnored.Store(true) }
+
+// IsIgnored reports whether Ignore has been called.
+func (l *Lease) IsIgnored() bool { return l.isIgnored.Load() }
 
 // EndIsolation records that this suspect is no longer running alone. The next renewal tells the store.
 func (l *Lease) EndIsolation() { l.isIsolationOver.Store(true) }

@@ -18,6 +18,7 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer"
 	"github.com/rheo-go/rheo/internal/consumer/reasons"
 	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/internal/tests/faultstore"
 	"github.com/rheo-go/rheo/internal/tests/tier"
 	"github.com/rheo-go/rheo/store"
@@ -234,7 +235,7 @@ var reasonCases = []reasonCase{
 		pool := new(consumer.Pool)
 		pool.AddClass().ExpectRun()
 		lessUrgent := rheo.NewConsumer(b.group, succeed, nil)
-		rheohook.Jobs.SetCompanion(lessUrgent, nil, pool.AddClass())
+		rheohook.Jobs.Attach(lessUrgent, storehook.QueueParts[rheo.Delivery, rheo.DrainResult, rheo.Health]{Class: pool.AddClass()})
 		run := b.run(lessUrgent)
 		b.pass(time.Second)
 		run.stop()

@@ -124,11 +124,11 @@ var jobCalls = map[string]func(context.Context, *history) func(){
 		return func() { check(h.t, h.table.drain(ctx)) }
 	},
 	"an idle worker's polls and sweeps": func(ctx context.Context, h *history) func() {
-		pool, err := rheohook.Jobs.FindPool(h.client, ctx)
+		client, err := rheohook.Jobs.DescribeClient(h.client, ctx)
 		check(h.t, err)
 		info, err := h.orders.Info(ctx)
 		check(h.t, err)
-		table := jobtable.Open(pool, info.JobTables[0].Name)
+		table := jobtable.Open(client.Pool, info.JobTables[0].Name)
 		return func() {
 			check(h.t, errorOf(table.ListStopping(ctx)))
 			var sweeps []*jobtable.Sweep
