@@ -87,7 +87,7 @@ func (c *Client) describeForJobs(ctx context.Context) (storehook.JobClient, erro
 	if pool == nil {
 		return storehook.JobClient{}, errNoJobs
 	}
-	return storehook.JobClient{Pool: pool, Logger: c.logger, Process: c.process}, nil
+	return storehook.JobClient{Pool: pool, Logger: c.logger, Process: c.process, Injector: c.injector}, nil
 }
 
 func (c *Client) bindJobTx(ctx context.Context, tx Tx) (jobtable.Tx, error) {

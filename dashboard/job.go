@@ -79,7 +79,7 @@ func (v *view) loadJob(ctx context.Context) (any, error) {
 
 func findBatch(r *jobs.Record) *jobs.Batch {
 	batch := jobs.BatchOf(eventOf(r))
-	if batch == (jobs.Batch{}) {
+	if r.Batch != nil || batch == (jobs.Batch{}) {
 		return r.Batch
 	}
 	return &batch

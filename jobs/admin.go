@@ -38,7 +38,7 @@ type Record struct {
 	IsUnique, IsCancelling, IsErased bool
 	// BatchID is set for a member of a batch, and is the ID of the batch's last job.
 	BatchID string
-	// Batch counts the members of a last job that has no event. Only [Admin.Get] sets it.
+	// Batch counts the members of a last job that is waiting or has no event. Only [Admin.Get] sets it.
 	Batch *Batch
 }
 
@@ -104,7 +104,7 @@ func (a *Admin) get(ctx context.Context, id string) (Record, error) {
 		}
 	}
 	if found != nil {
-		return addMembers(ctx, s.newRecord(found), found)
+		return a.addMembers(ctx, s.newRecord(found), found)
 	}
 	for r, err := range s.listRowless(ctx, true) {
 		if err != nil {
@@ -115,12 +115,11 @@ func (a *Admin) get(ctx context.Context, id string) (Record, error) {
 	return Record{}, newNotFoundError(id)
 }
 
-func addMembers(ctx context.Context, record Record, r *jobtable.Row) (Record, error) {
-	if !r.IsUnpublished() {
+func (a *Admin) addMembers(ctx context.Context, record Record, r *jobtable.Row) (Record, error) {
+	if !r.IsUnpublished() && r.Status != jobtable.Waiting {
 		return record, nil
 	}
-	counts, err := r.Table.CountMembers(ctx, r.ID)
-	batch := newBatch(counts)
+	batch, err := countMembers(ctx, a.client, r, time.Time{})
 	record.Batch = &batch
 	return record, err
 }

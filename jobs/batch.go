@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -35,8 +36,23 @@ func newBatch(byStatus map[string]int) Batch {
 	return batch
 }
 
-// BatchOf tells the last job of a batch how the members had ended when the batch finished. Pass it the delivery's Event. The
-// counts don't change if you retry a member later, and for any other event they are 0.
+func (b Batch) countFinished() int { return b.Succeeded + b.Failed + b.Cancelled }
+
+// isLastJob is false for a member, even if the user has copied a last job's metadata to it.
+func isLastJob(d *rheo.Delivery) bool {
+	return d.Metadata[succeededEntry] != "" && d.Metadata[batchEntry] == ""
+}
+
+// findBatchID returns the ID of the last job that may be ready after the delivery, or "".
+func findBatchID(d *rheo.Delivery) string {
+	if isLastJob(d) { // it may have had to wait again
+		return jobtable.JobID(d.Stream, d.ID)
+	}
+	return d.Metadata[batchEntry]
+}
+
+// BatchOf tells the last job of a batch how its members have ended. Pass it the delivery's Event. The members are counted
+// again for each attempt, unless some of them have been removed. For any other event the counts are 0.
 func BatchOf(event rheo.Event) Batch {
 	read := func(entry string) int {
 		count, _ := strconv.Atoi(event.Metadata[entry]) // 0 if there is none
@@ -60,8 +76,11 @@ const insertBatchAction = "insert a batch"
 //
 // Until it starts, the last job is [Waiting] and has no event. The queue's workers publish it, usually within a second of
 // the last member's end. If you cancel it, the members still run. They have its ID in the metadata entry "rheo_batch".
+//
+// A member counts as failed once its event is a dead letter, or gone. If you retry or redrive the last job while a member
+// is unfinished, it waits again.
 func (t *Table[X]) InsertBatch(ctx context.Context, members []Request, last rheo.Event) (id string, memberIDs []string, err error) {
-	jobs, err := t.queue.prepareBatch(members, last)
+	jobs, err := t.queue.prepareBatch(ctx, members, last)
 	if err != nil {
 		return "", nil, wrapError(insertBatchAction, err)
 	}
@@ -72,7 +91,7 @@ func (t *Table[X]) InsertBatch(ctx context.Context, members []Request, last rheo
 
 // InsertBatchTx is like [Table.InsertBatch], but runs in your transaction. Roll back if it fails.
 func (t *Table[X]) InsertBatchTx(ctx context.Context, tx X, members []Request, last rheo.Event) (id string, memberIDs []string, err error) {
-	jobs, err := t.queue.prepareBatch(members, last)
+	jobs, err := t.queue.prepareBatch(ctx, members, last)
 	if err != nil {
 		return "", nil, wrapError(insertBatchAction, err)
 	}
@@ -82,7 +101,12 @@ func (t *Table[X]) InsertBatchTx(ctx context.Context, tx X, members []Request, l
 }
 
 // prepareBatch returns the members, followed by the last job.
-func (q *queue) prepareBatch(members []Request, last rheo.Event) ([]*newJob, error) {
+func (q *queue) prepareBatch(ctx context.Context, members []Request, last rheo.Event) ([]*newJob, error) {
+	if injector := q.byPriority[Normal].client.Injector; injector != nil { // a worker appends the event, outside this trace
+		for name, value := range injector.Inject(ctx) {
+			last = withEntry(last, name, cmp.Or(last.Metadata[name], value))
+		}
+	}
 	waiting, err := q.prepareJob(&Request{Event: WithBatch(last, Batch{})}, "")
 	if err == nil { // the event must still be valid with the counts that it will get
 		largest := WithBatch(waiting.event, Batch{Succeeded: math.MaxInt32, Failed: math.MaxInt32, Cancelled: math.MaxInt32})

@@ -11,6 +11,16 @@ import (
 
 // publishReady publishes those of the waiting jobs whose members have finished.
 func (q *queue) publishReady(ctx context.Context, ids []string) (hasPublished bool, err error) {
+	client := q.byPriority[Normal].stream.Client()
+	deadline := time.Now().Add(settleTime) // for all batches together
+	return q.publishCounted(ctx, ids, func(ctx context.Context, last *jobtable.Row) (Batch, error) {
+		return countMembers(ctx, client, last, deadline)
+	})
+}
+
+type countFunc func(ctx context.Context, last *jobtable.Row) (Batch, error)
+
+func (q *queue) publishCounted(ctx context.Context, ids []string, count countFunc) (hasPublished bool, err error) {
 	listing, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
 	ready, err := q.byPriority[Normal].table.ListReady(listing, ids)
@@ -22,7 +32,7 @@ func (q *queue) publishReady(ctx context.Context, ids []string) (hasPublished bo
 		if c == nil || c.known.Load() == nil || c.known.Load().ID != r.StreamID {
 			continue
 		}
-		isReady, publishErr := c.publishWaiting(ctx, r)
+		isReady, publishErr := c.publishWaiting(ctx, r, count)
 		hasPublished = hasPublished || isReady // even if the outcome is unknown, or another process was first
 		if errors.Is(publishErr, rheo.ErrUnavailable) {
 			return hasPublished, publishErr
@@ -32,14 +42,19 @@ func (q *queue) publishReady(ctx context.Context, ids []string) (hasPublished bo
 	return hasPublished, err
 }
 
-// publishWaiting gives a waiting job its event, unless a member has been retried since the row was listed.
-func (c *class) publishWaiting(ctx context.Context, r *jobtable.Row) (isReady bool, err error) {
+// publishWaiting gives a waiting job its event, unless a member turns out to be unfinished.
+func (c *class) publishWaiting(ctx context.Context, r *jobtable.Row, count countFunc) (isReady bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
-	counts, err := c.table.CountMembers(ctx, r.ID)
-	batch := newBatch(counts)
+	batch, err := count(ctx, r)
 	if err != nil || batch.Unfinished > 0 {
 		return false, err
+	}
+	if !r.IsUnpublished() { // it has had to wait again, so we complete its retry, which a shutdown must not cut in two
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveGrace)
+		defer cancel()
+		retry := &Plan{client: c.stream.Client()}
+		return true, retry.retryInGroup(ctx, c.group, []*jobtable.Row{r}, new(Outcome))
 	}
 	event := WithBatch(rheo.Event(r.Event(1)), batch)
 	event.Timestamp = time.Now()

@@ -92,6 +92,6 @@ func (c *class) cancelKey(ctx context.Context, key string) (changed int, err err
 
 // splitForCancel puts the waiting jobs before the others, because cancelling a batch's members first would start its last job.
 func splitForCancel(rows []*jobtable.Row) [][]*jobtable.Row {
-	waiting, others := splitRows(rows, (*jobtable.Row).IsUnpublished)
+	waiting, others := splitRows(rows, func(r *jobtable.Row) bool { return r.Status == jobtable.Waiting })
 	return [][]*jobtable.Row{waiting, others}
 }

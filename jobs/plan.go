@@ -61,7 +61,7 @@ func (a *Admin) PlanCancel(ctx context.Context, filter Filter) (plan *Plan, err 
 //
 // A job keeps its ID, its RunAt and its attempts, and loses its result. One whose RunAt is still ahead waits for it. If
 // retention has removed a job's event, the event is appended again, so the stream's other groups get it again too. The last job
-// of a batch that was cancelled while it was [Waiting] waits again.
+// of a batch waits for any unfinished members, including those that the plan retries.
 func (a *Admin) PlanRetry(ctx context.Context, filter Filter) (plan *Plan, err error) {
 	s, err := a.selectForChange(ctx, &filter)
 	if err == nil {
@@ -152,8 +152,7 @@ func (s *selection) planRetry(ctx context.Context) (*Plan, error) {
 			p.addRow(r)
 		}
 	}
-	unpublished, others := splitRows(p.rows, (*jobtable.Row).IsUnpublished)
-	p.rows = slices.Concat(others, unpublished) // or a last job would start before its members have been retried
+	p.rows = slices.Concat(splitRows(p.rows, (*jobtable.Row).IsMember)) // or a last job would start before its members have been retried
 	return p, nil
 }
 

@@ -31,9 +31,12 @@ func (p *Plan) retryRows(ctx context.Context, planned []*jobtable.Row, outcome *
 	rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return !r.IsFinished() || r.IsErased || r.Version != versions[r.ID] })
 	outcome.skip(changedMeanwhile, len(planned)-len(rows))
 	unpublished, rows := splitRows(rows, (*jobtable.Row).IsUnpublished)
-	for group, ofGroup := range p.splitByGroup(rows) {
-		if err := p.retryInGroup(ctx, group, ofGroup, outcome); err != nil {
-			return err
+	members, others := splitRows(rows, (*jobtable.Row).IsMember)
+	for _, rows := range [][]*jobtable.Row{members, others} { // a last job must find its members unfinished
+		for group, ofGroup := range p.splitByGroup(rows) {
+			if err := p.retryInGroup(ctx, group, ofGroup, outcome); err != nil {
+				return err
+			}
 		}
 	}
 	waiting, _, err := jobtable.RequeueAll(ctx, unpublished, func(r *jobtable.Row) bool { return r.Repeat(0, 0) })

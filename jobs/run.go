@@ -63,7 +63,10 @@ const rereadDelay = 50 * time.Millisecond
 
 // record returns the result for the consumer.
 func (r *run) record(ctx context.Context, work handlerWork) error {
-	err := r.start(ctx)
+	err := r.awaitMembers(ctx)
+	if err == nil {
+		err = r.start(ctx)
+	}
 	switch {
 	case err == nil:
 		return r.callAndSave(ctx, work)
@@ -73,7 +76,7 @@ func (r *run) record(ctx context.Context, work handlerWork) error {
 		return rheo.Reject(err)
 	case errors.Is(err, errTakenOver):
 		return rheo.Release(rereadDelay)
-	case errors.Is(err, errTwinIsStopping):
+	case errors.Is(err, errTwinIsStopping), errors.Is(err, errUnsettled):
 		return rheo.Release(cancelInterval)
 	}
 	// The handler hasn't run, so the table's trouble must not cost the job an attempt.

@@ -166,6 +166,9 @@ func (r *Row) IsFinished() bool {
 // IsUnpublished reports whether the job is the last of a batch, and has never had an event.
 func (r *Row) IsUnpublished() bool { return r.BatchID == r.ID }
 
+// IsMember reports whether the job is one of those for which the last job of a batch waits.
+func (r *Row) IsMember() bool { return r.BatchID != "" && r.BatchID != r.ID }
+
 // wantedKey returns the UniqueKey that the job has while it is unfinished, which is the same in all of a queue's classes.
 // It is stored, so it can't change.
 func (r *Row) wantedKey() string {

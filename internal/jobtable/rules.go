@@ -161,8 +161,9 @@ func (r *Row) Erase() bool {
 }
 
 // Requeue makes a finished job wait for another delivery of its event, or for its batch if it has never had an event.
+// It also ends the wait that WaitForBatch has begun.
 func (r *Row) Requeue() bool {
-	if !r.IsFinished() || r.IsErased {
+	if !r.IsFinished() && r.Status != Waiting || r.IsErased {
 		return false
 	}
 	r.WaitWithKey()
@@ -172,6 +173,13 @@ func (r *Row) Requeue() bool {
 	r.Attempt = 0
 	r.editLastAttempt(func(a *Attempt) { a.IsPaused = false })
 	return true
+}
+
+// WaitForBatch makes a last job wait for its members again. Its event is being acknowledged.
+func (r *Row) WaitForBatch(e *match.Event) {
+	r.abandonRun()
+	r.Locate(e)
+	r.Status = Waiting
 }
 
 // WaitWithKey makes a job queued, and gives a unique one its key.

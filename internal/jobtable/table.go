@@ -25,6 +25,7 @@ type Table struct {
 	dialect   Dialect
 	names     *strings.Replacer // fills in the placeholders of the sql directory
 	templates sync.Map          // a *template for each templateKey
+	awaited   awaitedMembers
 }
 
 // Open returns the table with a recorded name, without looking at it.

@@ -9,6 +9,7 @@ import (
 	"github.com/rheo-go/rheo/internal/consumer"
 	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -55,9 +56,10 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, Drai
 
 // JobClient is what package jobs needs of a client.
 type JobClient struct {
-	Pool    jobtable.Pool // the store's connections
-	Logger  *slog.Logger
-	Process string
+	Pool     jobtable.Pool // the store's connections
+	Logger   *slog.Logger
+	Process  string
+	Injector observe.Injector // nil unless the client's observer adds a trace to events
 }
 
 // QueueParts is what package jobs attaches to a consumer. The user's consumer has only Queue, and that of each priority

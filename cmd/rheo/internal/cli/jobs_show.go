@@ -127,11 +127,11 @@ func formatJob(r *jobs.Record, width int) string {
 	return p.text.String()
 }
 
-// findBatch returns the members of a batch's last job: as they are now if it has no event yet, and otherwise as they were
-// when the batch finished. It returns nil for any other job.
+// findBatch returns the members of a batch's last job: as they are now if it has yet to start, and otherwise as it has
+// last counted them. It returns nil for any other job.
 func findBatch(r *jobs.Record) *jobs.Batch {
 	batch := jobs.BatchOf(rheo.Event{Metadata: r.Metadata})
-	if batch == (jobs.Batch{}) {
+	if r.Batch != nil || batch == (jobs.Batch{}) {
 		return r.Batch
 	}
 	return &batch
