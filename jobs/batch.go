@@ -38,19 +38,6 @@ func newBatch(byStatus map[string]int) Batch {
 
 func (b Batch) countFinished() int { return b.Succeeded + b.Failed + b.Cancelled }
 
-// isLastJob is false for a member, even if the user has copied a last job's metadata to it.
-func isLastJob(d *rheo.Delivery) bool {
-	return d.Metadata[succeededEntry] != "" && d.Metadata[batchEntry] == ""
-}
-
-// findBatchID returns the ID of the last job that may be ready after the delivery, or "".
-func findBatchID(d *rheo.Delivery) string {
-	if isLastJob(d) { // it may have had to wait again
-		return jobtable.JobID(d.Stream, d.ID)
-	}
-	return d.Metadata[batchEntry]
-}
-
 // BatchOf tells the last job of a batch how its members have ended. Pass it the delivery's Event. The members are counted
 // again for each attempt, unless some of them have been removed. For any other event the counts are 0.
 func BatchOf(event rheo.Event) Batch {

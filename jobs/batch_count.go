@@ -16,8 +16,11 @@ import (
 // crashes in between, the job runs again. Until its event has ended, a failed member is therefore unsettled, and counts
 // as unfinished.
 
-// settleTime is how long a consumer normally needs at most to store a dead letter after the handler has returned.
-const settleTime = 250 * time.Millisecond
+// A consumer normally stores a handler's result within settleTime.
+const (
+	settleTime     = 250 * time.Millisecond
+	settleInterval = 30 * time.Millisecond
+)
 
 // countRows counts the members of a last job by their statuses alone.
 func countRows(ctx context.Context, last *jobtable.Row) (Batch, error) {
@@ -41,7 +44,7 @@ func countMembers(ctx context.Context, client *rheo.Client, last *jobtable.Row, 
 			settled = batch // count again, because a failed member may have run once more in the meantime
 			continue
 		case slices.Contains(unsettled, jobtable.InFlight) && time.Now().Before(deadline):
-			timing.WaitUnlessEnded(settleTime/8, ctx.Done())
+			timing.WaitUnlessEnded(settleInterval, ctx.Done())
 			continue
 		}
 		batch.Failed = max(batch.Failed-len(unsettled), 0)

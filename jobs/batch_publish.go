@@ -7,20 +7,27 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/internal/timing"
 )
 
 // publishReady publishes those of the waiting jobs whose members have finished.
 func (q *queue) publishReady(ctx context.Context, ids []string) (hasPublished bool, err error) {
-	client := q.byPriority[Normal].stream.Client()
-	deadline := time.Now().Add(settleTime) // for all batches together
-	return q.publishCounted(ctx, ids, func(ctx context.Context, last *jobtable.Row) (Batch, error) {
-		return countMembers(ctx, client, last, deadline)
-	})
+	return q.publishBatches(ctx, ids, batchCheck{deadline: time.Now().Add(settleTime)})
 }
 
-type countFunc func(ctx context.Context, last *jobtable.Row) (Batch, error)
+// publishReadyOnce is for a consumer that the queue hasn't made, where no later check follows. The dead letter of the
+// caller's own member is stored only after it has returned, so the last job's start has to wait for that.
+func (q *queue) publishReadyOnce(ctx context.Context, id string) (hasPublished bool, err error) {
+	return q.publishBatches(ctx, []string{id}, batchCheck{deadline: time.Now().Add(2 * time.Second), trustsRows: true})
+}
 
-func (q *queue) publishCounted(ctx context.Context, ids []string, count countFunc) (hasPublished bool, err error) {
+type batchCheck struct {
+	deadline   time.Time // of all waits for a consumer to store a result
+	trustsRows bool      // unsettled members count as failed
+}
+
+func (q *queue) publishBatches(ctx context.Context, ids []string, check batchCheck) (hasPublished bool, err error) {
 	listing, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
 	ready, err := q.byPriority[Normal].table.ListReady(listing, ids)
@@ -32,7 +39,7 @@ func (q *queue) publishCounted(ctx context.Context, ids []string, count countFun
 		if c == nil || c.known.Load() == nil || c.known.Load().ID != r.StreamID {
 			continue
 		}
-		isReady, publishErr := c.publishWaiting(ctx, r, count)
+		isReady, publishErr := c.publishWaiting(ctx, r, check)
 		hasPublished = hasPublished || isReady // even if the outcome is unknown, or another process was first
 		if errors.Is(publishErr, rheo.ErrUnavailable) {
 			return hasPublished, publishErr
@@ -43,18 +50,20 @@ func (q *queue) publishCounted(ctx context.Context, ids []string, count countFun
 }
 
 // publishWaiting gives a waiting job its event, unless a member turns out to be unfinished.
-func (c *class) publishWaiting(ctx context.Context, r *jobtable.Row, count countFunc) (isReady bool, err error) {
+func (c *class) publishWaiting(ctx context.Context, r *jobtable.Row, check batchCheck) (isReady bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
-	batch, err := count(ctx, r)
+	var batch Batch
+	if check.trustsRows {
+		batch, err = countRows(ctx, r)
+	} else {
+		batch, err = countMembers(ctx, c.stream.Client(), r, check.deadline)
+	}
 	if err != nil || batch.Unfinished > 0 {
 		return false, err
 	}
-	if !r.IsUnpublished() { // it has had to wait again, so we complete its retry, which a shutdown must not cut in two
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveGrace)
-		defer cancel()
-		retry := &Plan{client: c.stream.Client()}
-		return true, retry.retryInGroup(ctx, c.group, []*jobtable.Row{r}, new(Outcome))
+	if !r.IsUnpublished() {
+		return c.redeliverWaiting(ctx, r, check.deadline)
 	}
 	event := WithBatch(rheo.Event(r.Event(1)), batch)
 	event.Timestamp = time.Now()
@@ -65,4 +74,22 @@ func (c *class) publishWaiting(ctx context.Context, r *jobtable.Row, count count
 		}
 		return c.stream.AppendTx(ctx, newIDsTx{tx.(rheo.Tx)}, event)
 	})
+}
+
+// redeliverWaiting completes the retry of a last job that has had to wait again. It leaves an unfinished event alone,
+// because its delivery may be starting the job.
+func (c *class) redeliverWaiting(ctx context.Context, r *jobtable.Row, deadline time.Time) (isRedelivered bool, err error) {
+	rows := []*jobtable.Row{r}
+	fates, err := rheohook.Jobs.FindFates(c.group, ctx, rows)
+	for err == nil && fates[0].Kind == jobtable.InFlight && time.Now().Before(deadline) { // for the acknowledgement
+		timing.WaitUnlessEnded(settleInterval, ctx.Done())
+		fates, err = rheohook.Jobs.FindFates(c.group, ctx, rows)
+	}
+	if err != nil || fates[0].Kind < jobtable.Dead {
+		return false, err
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveGrace) // a shutdown must not come between the two steps
+	defer cancel()
+	retry := &Plan{client: c.stream.Client()}
+	return true, retry.retryInGroup(ctx, c.group, rows, new(Outcome))
 }

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -19,7 +20,7 @@ var errUnsettled = errors.New("a failed member of the batch may run again")
 
 // awaitMembers returns errSkipped if the delivery is of a last job that has to wait, and otherwise gives it the current counts.
 func (r *run) awaitMembers(ctx context.Context) error {
-	if !isLastJob(r.delivery) {
+	if r.delivery.Metadata[succeededEntry] == "" {
 		return nil
 	}
 	defer r.lease.BeginQueueing()() // the table's statements don't count towards a timeout
@@ -62,37 +63,38 @@ func (r *run) findLastJob(ctx context.Context) (last *jobtable.Row, err error) {
 
 // recount returns the stored counts if some members have been removed.
 func (r *run) recount(ctx context.Context, last *jobtable.Row, stored Batch) (Batch, error) {
-	batch, err := countRows(ctx, last)
+	batch, err := countMembers(ctx, r.stream.Client(), last, time.Now().Add(settleTime))
 	if err == nil && batch.Unfinished > 0 {
-		return batch, r.waitAgain(ctx, last)
+		batch, err = r.waitAgain(ctx, last)
 	}
-	if err == nil && batch.Failed > 0 {
-		batch, err = countMembers(ctx, r.stream.Client(), last, time.Now().Add(settleTime))
+	if batch.countFinished() < stored.countFinished() {
+		return stored, err
 	}
-	switch {
-	case err != nil:
-		return batch, err
-	case batch.Unfinished > 0: // a consumer that the queue hasn't made would never learn of the dead letter
-		return batch, errUnsettled
-	case batch.countFinished() < stored.countFinished():
-		return stored, nil
-	}
-	return batch, nil
+	return batch, err
 }
 
-// waitAgain returns errSkipped once the job is waiting.
-func (r *run) waitAgain(ctx context.Context, last *jobtable.Row) error {
+// waitAgain marks the job as waiting. It then counts once more, because a member that has just finished found no waiting
+// job to start, and returns nil if the job may run after all.
+func (r *run) waitAgain(ctx context.Context, last *jobtable.Row) (batch Batch, err error) {
 	if err := r.checkLease(ctx); err != nil {
-		return err
+		return batch, err
 	}
-	row := *last
-	row.WaitForBatch(r.event)
-	isSwapped, _, err := r.table.Swap(ctx, last, &row)
+	old := *last
+	last.WaitForBatch(r.event)
+	isSwapped, _, err := r.table.Swap(ctx, &old, last)
+	if err != nil || !isSwapped {
+		return batch, cmp.Or(err, errTakenOver)
+	}
+	batch, err = countRows(ctx, last)
+	if err != nil || batch.Unfinished > 0 {
+		return batch, cmp.Or(err, errSkipped)
+	}
+	batch, err = countMembers(ctx, r.stream.Client(), last, time.Time{})
 	switch {
-	case err != nil:
-		return err
-	case !isSwapped:
-		return errTakenOver
+	case err != nil || batch.Unfinished == 0:
+		return batch, err
+	case r.companion == nil: // nobody would notice the dead letter
+		return batch, errUnsettled
 	}
-	return errSkipped
+	return batch, errSkipped
 }

@@ -82,7 +82,7 @@ func (c *companion) isJob(d *rheo.Delivery) bool {
 
 // Record implements [storehook.Recorder].
 func (c *companion) Record(ctx context.Context, d *rheo.Delivery, work handlerWork) error {
-	batchID := findBatchID(d)
+	batchID := d.Metadata[batchEntry]
 	isAcknowledged := false // the handler may call runtime.Goexit
 	defer func() {
 		if !isAcknowledged {

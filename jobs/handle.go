@@ -51,15 +51,14 @@ type foreignRecorder struct {
 	class *class
 }
 
-// Record also starts the last job of a batch that has finished, because nobody else would. A member's dead letter is
-// stored only after we return, so it goes by the rows, and leaves it to the last job's start to wait for that.
+// Record also starts the last job of a batch that has finished, because nobody else would.
 func (f foreignRecorder) Record(ctx context.Context, d *rheo.Delivery, work handlerWork) error {
-	batchID := findBatchID(d)
+	batchID := d.Metadata[batchEntry]
 	result := f.class.newRun(d, nil).record(ctx, work)
 	if batchID == "" {
 		return result
 	}
-	if _, err := f.queue.publishCounted(ctx, []string{batchID}, countRows); err != nil {
+	if _, err := f.queue.publishReadyOnce(ctx, batchID); err != nil {
 		f.class.warn(ctx, "cannot start the last job of a batch; run the queue with Table.Run, which tries again", err)
 	}
 	return result

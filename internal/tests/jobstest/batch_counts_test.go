@@ -35,8 +35,6 @@ func (m *mailer) retry(filter jobs.Filter) {
 	expect(m.t, outcome.Changed, plan.Count)
 }
 
-func withIDs(ids ...string) jobs.Filter { return jobs.Filter{Filter: rheo.Filter{IDs: ids}} }
-
 // describeBatch returns a waiting job's status with the counts of its members.
 func (m *mailer) describeBatch(last string) string {
 	m.t.Helper()
@@ -56,13 +54,9 @@ func (m *mailer) addFailedBatch() (last string, members []string) {
 
 func snooze(context.Context, *rheo.Delivery, string) error { return rheo.Release(time.Hour) }
 
-// runDelayed ends the delays of the queue's normal jobs.
-func (m *mailer) runDelayed() {
+func (m *mailer) endSnooze(id string) {
 	m.t.Helper()
-	group := m.Stream().Group("workers")
-	pending, err := rheo.Collect(group.Pending(m.t.Context()))
-	must(m.t, err)
-	_, err = group.RetryNow(m.t.Context(), pending...)
+	_, err := m.Stream().Group("workers").Replay(m.t.Context(), rheo.Filter{IDs: []string{id}})
 	must(m.t, err)
 }
 
@@ -123,12 +117,12 @@ func TestLastJobWaitsAgain(t *testing.T) {
 			}
 			onDatabases(t, kinds, func(b *testbed) {
 				m := b.openMailer()
-				last, _ := m.addFailedBatch()
+				last, members := m.addFailedBatch()
 				rerun(m)
 				expect(b.t, m.drain(routePlainly(snooze, needAll), nil).Waiting, 1)
 				expect(b.t, m.describeBatch(last), "waiting &{Succeeded:1 Failed:0 Cancelled:0 Unfinished:1}")
 
-				m.runDelayed()
+				m.endSnooze(members[0])
 				m.drain(routePlainly(succeed, needAll), nil)
 				expect(b.t, m.job(last).Result, "{Succeeded:2 Failed:0 Cancelled:0 Unfinished:0}")
 				expect(b.t, m.job(last).Attempt, 1)
@@ -164,7 +158,7 @@ func TestLastJobIsCancelledWhileItWaitsAgain(t *testing.T) {
 		m.retry(withIDs(members[0], last))
 		m.drain(routePlainly(snooze, needAll), nil)
 		m.cancel(last)
-		m.runDelayed()
+		m.endSnooze(members[0])
 		handler := routePlainly(succeed, needAll)
 		m.drain(handler, nil)
 		expect(b.t, m.job(last).Status, jobs.Cancelled)
@@ -323,6 +317,8 @@ func TestChecksOfABatchCostLittle(t *testing.T) {
 		log.reset()
 		m.drain(handler, nil)
 		expect(t, m.job(last).Result, "{Succeeded:0 Failed:300 Cancelled:1 Unfinished:0}")
-		t.Log(idle, log.count(""), log.count("dead_letters"))
+		seen := map[string]int{}
+		for _, x := range log.texts { seen[fmt.Sprintf("%.150q", x)]++ }
+		for x, n := range seen { if n > 5 { t.Log(idle, n, x) } }
 	})
 }

@@ -20,6 +20,7 @@ type randomRequest struct {
 	cancelledAt    time.Time
 	mayBeCancelled bool
 	retriedAt      time.Time // just before the latest retry that was accepted
+	requeuedAt     time.Time // just after it
 	isErased       bool
 	members        []*randomRequest // not nil for the last job of a batch
 	// firstCancelAt is just before the first request that may have cancelled or erased the job.
@@ -81,7 +82,9 @@ func (r *randomRun) takeStep() {
 	event := r.newEvent(keys, true)
 	key := event.Key
 	age := r.random.IntN(30)
-	switch n := r.random.IntN(115); {
+	switch n := r.random.IntN(120); {
+	case n >= 115:
+		r.retryBatch()
 	case n >= 112:
 		r.requestMany(r.newRequests(r.random.IntN(6), func() rheo.Event { return r.newEvent(keys, true) }))
 	case n >= 100:
@@ -102,10 +105,33 @@ func (r *randomRun) takeStep() {
 	case n < 97:
 		r.retry(r.requests[max(0, len(r.requests)-1-age)])
 	default:
-		for _, group := range r.groups {
-			_, err := group.RedriveAll(r.t.Context(), rheo.Filter{})
+		r.redriveAll()
+	}
+}
+
+func (r *randomRun) redriveAll() {
+	for _, group := range r.groups {
+		for letter, err := range group.DeadLetters(r.t.Context(), rheo.Filter{}) {
+			must(r.t, err)
+			r.redrivenIDs[randomJobID(letter.Stream, letter.ID)] = true
+			_, err = group.RedriveAll(r.t.Context(), rheo.Filter{IDs: []string{letter.ID}})
 			must(r.t, err)
 		}
+	}
+}
+
+// retryBatch retries the latest batch whose last job has finished.
+func (r *randomRun) retryBatch() {
+	for _, last := range slices.Backward(r.requests) {
+		if len(last.members) == 0 || !slices.Contains([]jobs.Status{jobs.Succeeded, jobs.Failed}, r.get(last.id).Status) {
+			continue
+		}
+		r.counts["retried batches"]++
+		for _, member := range last.members {
+			r.retry(member)
+		}
+		r.retry(last)
+		return
 	}
 }
 
@@ -194,6 +220,7 @@ func (r *randomRun) retry(request *randomRequest) {
 	if outcome.Changed > 0 {
 		r.counts["retries"]++
 		request.retriedAt = before
+		request.requeuedAt = time.Now()
 		request.cancelledAt = time.Time{}
 		request.mayBeCancelled = false
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // These checks compare each batch with the logs and with what the workers have printed. A last job's counts are a
-// snapshot, and a member can change afterwards, so they rely only on the members that have finished once and for all.
+// snapshot, and an operator can change a member afterwards, so they rely on the members that have finished once and for all.
 
 func (r *randomRun) checkBatches() {
 	events := make(map[string][]rheo.Event)
@@ -42,15 +42,18 @@ func (r *randomRun) checkBatches() {
 	}
 }
 
-func (r *randomRun) checkBatch(last *randomRequest, got jobs.Batch) {
+func (r *randomRun) checkBatch(last *randomRequest, published jobs.Batch) {
 	r.counts["batches"]++
 	startedAt := time.Now()
-	for _, delivery := range r.reportsOf[last.id] {
-		if delivery.Batch != got {
-			r.t.Errorf("%+v has other counts than its event, %+v", delivery, got)
+	counts := []jobs.Batch{published}
+	for _, handler := range r.reportsOf[last.id] {
+		if !handler.IsHandler {
+			continue
 		}
-		if delivery.Begin.Before(startedAt) {
-			startedAt = delivery.Begin
+		counts = append(counts, handler.Batch)
+		r.checkRetriedMembers(last, handler)
+		if handler.Begin.Before(startedAt) {
+			startedAt = handler.Begin
 		}
 	}
 	var certain jobs.Batch
@@ -67,24 +70,42 @@ func (r *randomRun) checkBatch(last *randomRequest, got jobs.Batch) {
 			r.t.Errorf("the last job %s has started at %v, before its member %+v had finished", last.id, startedAt, job)
 		}
 	}
-	isComplete := got.Unfinished == 0 && got.Succeeded+got.Failed+got.Cancelled == len(last.members)
-	if !isComplete || got.Succeeded < certain.Succeeded || got.Failed < certain.Failed || got.Cancelled < certain.Cancelled {
-		r.t.Errorf("the last job %s has the counts %+v, but its %d members include %+v", last.id, got, len(last.members), certain)
+	for _, got := range counts {
+		isComplete := got.Unfinished == 0 && got.Succeeded+got.Failed+got.Cancelled == len(last.members)
+		if !isComplete || got.Succeeded < certain.Succeeded || got.Failed < certain.Failed || got.Cancelled < certain.Cancelled {
+			r.t.Errorf("the last job %s has the counts %+v, but its %d members include %+v", last.id, got, len(last.members), certain)
+		}
+	}
+}
+
+// checkRetriedMembers requires that a last job has waited for the members that were retried before its delivery.
+func (r *randomRun) checkRetriedMembers(last *randomRequest, handler *report) {
+	if handler.IsNextStep {
+		return
+	}
+	for _, member := range last.members {
+		if member.requeuedAt.IsZero() || member.requeuedAt.After(r.findDelivery(handler).Begin) {
+			continue
+		}
+		job, err := r.admin.Get(r.t.Context(), member.id)
+		must(r.t, err)
+		mayEndWithoutHandler := !member.firstCancelAt.IsZero() || r.givenUpIDs[member.id] || randomMayBePoison(&job) ||
+			strings.Contains(job.Error, "its event was not redelivered")
+		hasRun := slices.ContainsFunc(r.reportsOf[member.id], func(call *report) bool {
+			return call.IsHandler && call.Begin.After(member.retriedAt) && call.End.Before(handler.Begin)
+		})
+		r.counts["awaited retries"]++
+		if !hasRun && !mayEndWithoutHandler {
+			r.t.Errorf("%+v has not waited for its retried member %+v", handler, job)
+		}
 	}
 }
 
 // mayHaveFinishedTwice reports whether a member may have been counted with another status than it has now.
 func (r *randomRun) mayHaveFinishedTwice(member *randomRequest, job *jobs.Record) bool {
-	if member.isErased || !member.retriedAt.IsZero() || r.givenUpIDs[member.id] || randomMayBePoison(job) {
-		return true
-	}
-	// A failed job runs again after a redrive, and if its worker crashes before the event is a dead letter.
-	mayBeLastFailure := func(call *report) bool {
-		return !call.Succeeded && (call.Attempt > 1 || strings.HasPrefix(job.Args, `"r`))
-	}
-	hasFailed := slices.ContainsFunc(r.reportsOf[member.id], mayBeLastFailure)
+	isRepaired := !member.retriedAt.IsZero() || r.redrivenIDs[member.id] || r.replayedIDs[member.id] || r.givenUpIDs[member.id]
 	isLateSuccess := job.Status == jobs.Succeeded && member.mayBeCancelled
-	return hasFailed && job.Status != jobs.Failed || isLateSuccess
+	return member.isErased || isRepaired || isLateSuccess || randomMayBePoison(job)
 }
 
 // randomMayBePoison reports whether a job may have failed at some point because it had lost its lease too often.

@@ -22,6 +22,7 @@ func (p *randomPlay) listBatchSteps() []randomStep {
 		{"finish a member", 12, p.finishAnyMember},
 		{"finish a batch", 6, p.finishBatch},
 		{"disturb a batch", 10, p.disturbBatch},
+		{"rerun a batch", 8, p.rerunBatch},
 		{"race for batches", 1, p.raceForBatches},
 	}
 }
@@ -145,7 +146,7 @@ func (p *randomPlay) insertBatchOf(size int) *randomJob {
 
 // pickBatch returns a last job that is waiting, or would wait again if it were retried.
 func (p *randomPlay) pickBatch() *randomJob {
-	return p.pick(func(j *randomJob) bool { return j.hasRow && j.place == randomNowhere })
+	return p.pick(func(j *randomJob) bool { return j.hasRow && (j.place == randomNowhere || j.status == jobs.Waiting) })
 }
 
 func (p *randomPlay) finishAnyMember() {
@@ -168,6 +169,8 @@ func (p *randomPlay) finishMember(j *randomJob) {
 		p.cancelOne(j)
 	case p.oneIn(3):
 		p.finishWith(j, randomReject)
+	case p.oneIn(6):
+		p.finishWith(j, randomCrash)
 	default:
 		p.finishWith(j, randomSucceed)
 	}
@@ -206,6 +209,35 @@ func (p *randomPlay) finishBatch() {
 	p.drainDue()
 }
 
+// rerunBatch ends a published last job, has it and some of its members run again, and often delivers it before them.
+func (p *randomPlay) rerunBatch() {
+	last := p.pick(func(j *randomJob) bool { return j.isPublished && len(j.members) > 0 && j.hasRow && !j.isErased })
+	if last == nil || p.isCrowded() {
+		return
+	}
+	if !last.isFinished() {
+		p.finishWith(last, randomReject)
+	}
+	for _, j := range append(slices.Clone(last.members), last) {
+		switch {
+		case !j.isRetryable() || j != last && p.oneIn(3):
+		case j.place == randomDead && p.oneIn(2):
+			_, err := p.groupOf(j).RedriveAll(p.t.Context(), rheo.Filter{IDs: []string{j.event.ID}})
+			p.must(err)
+			p.reopen(j)
+		default:
+			p.retryOne(j)
+		}
+	}
+	if !p.oneIn(3) {
+		p.advance(last)
+	}
+	if p.oneIn(2) {
+		p.compare()
+		p.disturb(last)
+	}
+}
+
 func (p *randomPlay) disturbBatch() {
 	last := p.pickBatch()
 	if last != nil {
@@ -241,13 +273,13 @@ func (p *randomPlay) disturb(last *randomJob) {
 		p.must(err)
 		p.compareMembers(last, record.Batch)
 	}
-	if last.hasRow && last.isUnpublished() {
+	if !slices.ContainsFunc(last.members, func(member *randomJob) bool { return !member.isAwaited() }) {
 		p.removeOldMembers(last)
 	}
 }
 
-// removeOldMembers makes the members older than their last job for a moment. They must stay even if that job has been
-// cancelled, because it counts them after a retry.
+// removeOldMembers makes the members older than their last job for a moment. They must stay even if that job has failed,
+// or was cancelled before it had an event, because it counts them after a retry.
 func (p *randomPlay) removeOldMembers(last *randomJob) {
 	const age = 24 * time.Hour
 	shift := func(by time.Duration) {

@@ -128,7 +128,7 @@ func (p *randomPlay) lookUp() {
 }
 
 func (p *randomPlay) compareMembers(j *randomJob, got *jobs.Batch) {
-	if !j.isUnpublished() {
+	if !j.isUnpublished() && j.status != jobs.Waiting {
 		p.require(got == nil, "the job %s waits for nothing, but has the members %+v", j.args.Secret, got)
 		return
 	}

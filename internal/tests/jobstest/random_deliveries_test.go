@@ -27,6 +27,7 @@ type randomLeasedEvent struct {
 // randomHandler is a call of the table's handler.
 type randomHandler struct {
 	*randomLeasedEvent
+	withRun   *rheo.Delivery // as the handler has got it
 	interrupt context.CancelCauseFunc
 	ends      chan func(context.Context) error
 	returned  chan error
@@ -120,7 +121,8 @@ func (p *randomPlay) callHandler(l *randomLeasedEvent) (*randomHandler, randomRe
 	h := &randomHandler{randomLeasedEvent: l, interrupt: interrupt, ends: make(chan func(context.Context) error), returned: make(chan error, 1)}
 	l.isStarted = true
 	started := make(chan struct{})
-	work := func(ctx context.Context, _ *rheo.Delivery, _ randomArgs) error {
+	work := func(ctx context.Context, d *rheo.Delivery, _ randomArgs) error {
+		h.withRun = d
 		close(started)
 		select {
 		case end := <-h.ends:
@@ -165,13 +167,14 @@ func (p *randomPlay) advance(j *randomJob) {
 
 func (p *randomPlay) start(j *randomJob) randomReaction {
 	h, got := p.callHandler(j.lease)
-	want := p.react(j, h.Attempt, h.worker.process)
+	want := p.react(j, h.Delivery, h.worker.process)
 	p.require(got == want, "the handler of %s %s, but in the model it %s", j.args.Secret, got, want)
 	if got != randomRuns {
 		j.publishLast()
 	}
 	switch got {
 	case randomRuns:
+		p.checkCounts(j, h.withRun)
 		j.latestRun = h
 		p.handlers = append(p.handlers, h)
 	case randomSkips:
@@ -220,6 +223,7 @@ const (
 	randomFailAgain randomEnding = "fails and is retried at once"
 	randomPanic     randomEnding = "panics"
 	randomReject    randomEnding = "rejects"
+	randomCrash     randomEnding = "rejects, but crashes before the dead letter"
 	randomSnooze    randomEnding = "snoozes"
 	randomContinue  randomEnding = "continues"
 	randomInterrupt randomEnding = "is interrupted"
@@ -235,6 +239,9 @@ func (p *randomPlay) pickEnding(h *randomHandler) randomEnding {
 	}
 	if !h.isLost() && !j.isErased {
 		endings = append(endings, randomCommit)
+	}
+	if j.isMember && !h.isLost() {
+		endings = append(endings, randomCrash)
 	}
 	if j.latestRun == h && j.isCancelling {
 		endings = append(endings, randomNotice)
@@ -274,7 +281,7 @@ func (p *randomPlay) planEnding(h *randomHandler, ending randomEnding) (end func
 		return returning(rheo.RetryAfter(time.Microsecond, errors.New(failure))), randomOutcome{status: jobs.Retrying, failure: failure}, randomDue
 	case randomPanic:
 		return func(context.Context) error { panic("secret") }, randomOutcome{status: jobs.Retrying, failure: "panicked: secret"}, randomDelayed
-	case randomReject:
+	case randomReject, randomCrash:
 		return returning(rheo.Reject(errors.New(failure))), randomOutcome{status: jobs.Failed, failure: failure}, randomDead
 	case randomSnooze:
 		return returning(rheo.Release(time.Hour)), randomOutcome{status: jobs.Queued}, randomDelayed
@@ -288,9 +295,12 @@ func (p *randomPlay) planEnding(h *randomHandler, ending randomEnding) (end func
 }
 
 func (h *randomHandler) commit(ctx context.Context) error {
-	return rheo.InTx(h.worker.txs, func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, _ string) error {
-		return h.worker.CompleteTx(ctx, tx)
-	})(context.WithoutCancel(ctx), h.Delivery, "") // so that a cancellation is always too late
+	return rheo.InTx(h.worker.txs, func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, _ string) error {
+		if d.Sequence%2 == 0 { // it makes no difference
+			return h.worker.CompleteTx(ctx, tx)
+		}
+		return nil
+	})(context.WithoutCancel(ctx), h.withRun, "") // so that a cancellation is always too late
 }
 
 func (h *randomHandler) shutDown(context.Context) error {
@@ -349,6 +359,10 @@ func (p *randomPlay) endHandler(h *randomHandler, ending randomEnding) {
 	}
 	if ending != randomCommit && j.isFinished() && !j.isErased && p.oneIn(10) { // an operator is quicker than the worker
 		p.retryOne(j)
+	}
+	if ending == randomCrash && !isOver {
+		place = randomDue
+		result = rheo.Release(0)
 	}
 	if !h.isLost() {
 		p.settle(j, place, result)

@@ -1,7 +1,9 @@
 package jobstest_test
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
 	"errors"
 	"slices"
 	"sync"
@@ -9,10 +11,11 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/jobs"
+	"github.com/rheo-go/rheo/observe"
 )
 
-// This step of TestRandomModel runs the table's own consumer, because only that records a type that nobody handles, and
-// fails the jobs whose events have become dead letters behind their backs. The model catches up afterwards.
+// This step of TestRandomModel runs the table's own consumer with plain handlers. Only that consumer records a type that
+// nobody handles, and fails the jobs whose events have become dead letters behind their backs. The model catches up afterwards.
 
 // randomDrained is a delivery of the drain.
 type randomDrained struct {
@@ -20,6 +23,33 @@ type randomDrained struct {
 	process  string
 	reaction randomReaction
 }
+
+// randomObserver sees the deliveries of an instance's drain, including those that the queue keeps from the handler.
+type randomObserver struct {
+	process string
+	record  func(randomDrained)
+}
+
+type drainedKey struct{}
+
+func (o *randomObserver) Start(ctx context.Context, operation observe.Operation) context.Context {
+	if operation.Name != observe.OperationHandle {
+		return ctx
+	}
+	e := operation.Events[0]
+	d := &rheo.Delivery{Event: rheo.Event{ID: e.ID, Stream: operation.Stream, Metadata: e.Metadata}, Attempt: e.Attempt}
+	return context.WithValue(ctx, drainedKey{}, &randomDrained{Delivery: d, process: o.process})
+}
+
+func (o *randomObserver) End(ctx context.Context, operation observe.Operation, result observe.Result) {
+	if operation.Name == observe.OperationHandle {
+		d := ctx.Value(drainedKey{}).(*randomDrained)
+		d.reaction = cmp.Or(d.reaction, randomReactionTo(result.Err))
+		o.record(*d)
+	}
+}
+
+func (*randomObserver) Notice(context.Context, observe.Notice) {}
 
 const randomDrainFailure = "the secret drain has failed"
 
@@ -35,15 +65,25 @@ func (p *randomPlay) drainWith(instances ...*randomInstance) {
 	for _, d := range p.runDrains(instances, isFailing) {
 		j := p.findByEvent(d.ID)
 		p.note("%s", j.args.Secret)
-		if j.place == randomNowhere {
+		if j.status == jobs.Waiting && !j.isEventUnfinished() {
 			p.checkPublication(j)
 		}
 		p.require(j.place == randomDue, "the event of %+v is delivered", j)
 		p.require(d.Stream == randomNameClass(randomQueue, j.priority), "the event of %+v is in the stream %s", j, d.Stream)
-		p.require(jobs.BatchOf(d.Event) == jobs.BatchOf(j.event), "the handler of %+v gets the counts %+v", j, jobs.BatchOf(d.Event))
-		want := p.react(j, d.Attempt, d.process)
+		if j.mustCount(d.Progress) {
+			if d.reaction == randomSkips { // even if a member has ended, because the consumer may not have noticed yet
+				j.waitAgain()
+				j.moveTo(randomAcked)
+				continue
+			}
+			j.concludeMembers()
+		}
+		want := p.react(j, d.Delivery, d.process)
+		p.require(d.reaction == want, "the handler %s, but in the model it %s", d.reaction, want)
+		if want == randomRuns {
+			p.checkCounts(j, d.Delivery)
+		}
 		isUnknown := j.event.Type == randomImport.Name()
-		p.require(isUnknown || d.reaction == want, "the handler %s, but in the model it %s", d.reaction, want)
 		switch {
 		case want == randomSkips:
 			j.moveTo(randomAcked)
@@ -73,16 +113,24 @@ func (p *randomPlay) drainWith(instances ...*randomInstance) {
 
 // checkPublication catches up with a waiting job whose event has been delivered.
 func (p *randomPlay) checkPublication(j *randomJob) {
+	j.concludeMembers()
+	p.require(j.isReady(), "%+v was published, although its members are %+v", j, j.countMembers())
+	j.publish()
+}
+
+func (j *randomJob) concludeMembers() {
 	for _, member := range j.members {
 		if member.place == randomDead {
 			member.conclude()
 		}
 	}
-	p.require(j.isReady(), "%+v was published, although its members are %+v", j, j.countMembers())
-	j.publish()
 }
 
-// ackWithoutTable plays an older version, whose handler doesn't come from jobs.Handle.
+func (p *randomPlay) checkCounts(j *randomJob, d *rheo.Delivery) {
+	p.require(jobs.BatchOf(d.Event) == jobs.BatchOf(j.event), "the handler of %+v gets the counts %+v", j, jobs.BatchOf(d.Event))
+}
+
+// ackWithoutTable plays a consumer that the queue hasn't made, whose handler doesn't come from jobs.Handle.
 func (p *randomPlay) ackWithoutTable() {
 	p.prepareDrain()
 	p.fetchDue()
@@ -135,25 +183,25 @@ func (p *randomPlay) runDrains(instances []*randomInstance, isFailing map[string
 
 // drain has one attempt for each job, so that every failure is a last one.
 func (i *randomInstance) drain(ctx context.Context, isFailing map[string]bool, record func(randomDrained)) error {
+	i.observer.record = record
+	work := func(ctx context.Context, d *rheo.Delivery, args randomArgs) error {
+		switch {
+		case isFailing[d.ID]:
+			return errors.New(randomDrainFailure)
+		case d.Sequence%3 == 0:
+			return rheo.InTx(i.txs, func(context.Context, *sql.Tx, *rheo.Delivery, randomArgs) error { return nil })(ctx, d, args)
+		}
+		return nil
+	}
+	route := rheo.Route(randomExport.Handle(work).With(rheo.Policy{MaxAttempts: 1}))
 	handler := func(ctx context.Context, d *rheo.Delivery) error {
-		hasRun := false
-		work := func(context.Context, *rheo.Delivery, randomArgs) error {
-			hasRun = true
-			if isFailing[d.ID] {
-				return errors.New(randomDrainFailure)
-			}
-			return nil
-		}
-		result := rheo.Route(jobs.Handle(i.Table, randomExport, work, rheo.Policy{MaxAttempts: 1}))(ctx, d)
-		reaction := randomReactionTo(result)
-		if hasRun {
-			reaction = randomRuns
-		}
-		record(randomDrained{d, i.process, reaction})
+		drained := ctx.Value(drainedKey{}).(*randomDrained)
+		drained.Delivery = d
+		drained.reaction = randomRuns
 		if d.Type == randomImport.Name() { // or the consumer would leave the event to the workers for a while
-			return rheo.RetryAfter(time.Hour, result)
+			return rheo.RetryAfter(time.Hour, route(ctx, d))
 		}
-		return result
+		return route(ctx, d)
 	}
 	_, err := i.NewConsumer(handler, &rheo.ConsumerOptions{Concurrency: 1, IgnoreOutages: true, LeaseDuration: time.Hour}).Drain(ctx)
 	return err

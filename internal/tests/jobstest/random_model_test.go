@@ -52,19 +52,20 @@ type randomAttempt struct {
 
 type randomJob struct {
 	randomRecord
-	id         string
-	event      rheo.Event
-	args       randomArgs
-	isInserted bool
-	isUnique   bool
-	isLater    bool // its RunAt is an hour ahead
-	isErased   bool
-	runs       int // counts its starts and retries
-	place      randomPlace
-	lease      *randomLeasedEvent
-	priority   jobs.Priority
-	last       *randomJob   // of its batch
-	members    []*randomJob // until it is published
+	id          string
+	event       rheo.Event
+	args        randomArgs
+	isInserted  bool
+	isUnique    bool
+	isLater     bool // its RunAt is an hour ahead
+	isErased    bool
+	runs        int // counts its starts and retries
+	place       randomPlace
+	lease       *randomLeasedEvent
+	priority    jobs.Priority
+	last        *randomJob // of its batch
+	members     []*randomJob
+	isPublished bool // set only for a last job
 }
 
 func (j *randomJob) isFinished() bool {
@@ -218,7 +219,23 @@ func (j *randomJob) conclude() {
 
 func (j *randomJob) countMembers() (counts jobs.Batch) {
 	for _, member := range j.members {
-		randomCount(&counts, member.status)
+		switch {
+		case !member.isMember:
+		case member.status == jobs.Failed && member.isEventUnfinished():
+			counts.Unfinished++
+		default:
+			randomCount(&counts, member.status)
+		}
+	}
+	return counts
+}
+
+// countRows is what a consumer that the queue hasn't made goes by when it publishes a last job.
+func (j *randomJob) countRows() (counts jobs.Batch) {
+	for _, member := range j.members {
+		if member.isMember {
+			randomCount(&counts, member.status)
+		}
 	}
 	return counts
 }
@@ -237,29 +254,62 @@ func randomCount(counts *jobs.Batch, status jobs.Status) {
 }
 
 // isUnpublished is also true for a last job that was cancelled or erased while it was waiting.
-func (j *randomJob) isUnpublished() bool { return j.members != nil }
+func (j *randomJob) isUnpublished() bool { return j.members != nil && !j.isPublished }
 
 func (j *randomJob) isReady() bool {
 	return j.status == jobs.Waiting && j.countMembers().Unfinished == 0
 }
 
-// publish gives a waiting job its event, whose counts never change again.
+// publish gives a waiting job its event, or has that redelivered if the job has had to wait again.
 func (j *randomJob) publish() {
-	j.event = jobs.WithBatch(j.event, j.countMembers())
-	j.members = nil
 	j.status = jobs.Queued
 	j.place = randomDue
+	if !j.isPublished {
+		j.isPublished = true
+		j.event = jobs.WithBatch(j.event, j.countRows())
+		return
+	}
+	j.attempt = 0
+	j.runs++
+	j.result = ""
+	j.latestRun = nil
+	if len(j.attempts) > 0 {
+		j.lastAttempt().isPaused = false
+	}
 }
 
 // publishLast is what a handler does after a member's delivery if the table's consumer isn't there to do it.
 func (j *randomJob) publishLast() {
-	if j.last != nil && j.last.isReady() {
-		j.last.publish()
+	last := j.last
+	if last != nil && last.status == jobs.Waiting && last.countRows().Unfinished == 0 && !last.isEventUnfinished() {
+		last.publish()
 	}
 }
 
 // isAwaited reports whether the job's row must stay, because the last job of its batch may still count it.
-func (j *randomJob) isAwaited() bool { return j.last != nil && j.last.hasRow && j.last.isUnpublished() }
+func (j *randomJob) isAwaited() bool {
+	last := j.last
+	return j.isMember && last.hasRow && (last.isUnpublished() || !last.isFinished() || last.status == jobs.Failed)
+}
+
+// mustCount reports whether a delivery begins with a count of the job's members.
+func (j *randomJob) mustCount(progress string) bool {
+	isOver := j.status == jobs.Succeeded || j.status == jobs.Cancelled || j.isCancelling || j.isErased
+	isNextStep := progress != "" && j.attempt > 0 && !j.isFinished()
+	return j.isPublished && j.hasRow && !isOver && !isNextStep
+}
+
+// takeCounts gives a last job the current counts, unless some members are gone.
+func (j *randomJob) takeCounts() {
+	if !slices.ContainsFunc(j.members, func(member *randomJob) bool { return !member.isMember }) {
+		j.event = jobs.WithBatch(j.event, j.countMembers())
+	}
+}
+
+func (j *randomJob) waitAgain() {
+	j.abandonRun()
+	j.status = jobs.Waiting
+}
 
 type randomModel struct{ jobs []*randomJob }
 
@@ -309,7 +359,21 @@ const (
 	randomRefuses randomReaction = "fails the event"
 )
 
-func (m *randomModel) react(j *randomJob, attempt int, process string) randomReaction {
+func (m *randomModel) react(j *randomJob, d *rheo.Delivery, process string) randomReaction {
+	if j.mustCount(d.Progress) {
+		if j.countMembers().Unfinished == 0 {
+			j.takeCounts()
+		} else {
+			j.waitAgain()
+			if j.countRows().Unfinished == 0 {
+				return randomWaits
+			}
+			return randomSkips
+		}
+	}
+	if j.isPublished && !j.hasRow {
+		j.event = jobs.WithBatch(j.event, jobs.BatchOf(d.Event))
+	}
 	twin := m.findTwin(j, false)
 	if !j.hasRow {
 		j.hasRow = true
@@ -336,6 +400,6 @@ func (m *randomModel) react(j *randomJob, attempt int, process string) randomRea
 	if m.findTwin(j, true) != nil {
 		return randomWaits
 	}
-	j.start(attempt, process)
+	j.start(d.Attempt, process)
 	return randomRuns
 }

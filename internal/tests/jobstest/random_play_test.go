@@ -94,9 +94,10 @@ var (
 // randomInstance is one instance of the service, with its own connections and process name.
 type randomInstance struct {
 	*jobs.Table[*sql.Tx]
-	db      *sql.DB
-	txs     rheo.Transactor[*sql.Tx]
-	process string
+	db       *sql.DB
+	txs      rheo.Transactor[*sql.Tx]
+	process  string
+	observer *randomObserver
 }
 
 const randomQueue = "modelled"
@@ -134,13 +135,14 @@ func (p *randomPlay) openInstance(process string) *randomInstance {
 	p.t.Cleanup(func() { _ = db.Close() })
 	store := newStore(p.url, db)
 	p.t.Cleanup(func() { _ = store.Close() })
-	client := rheo.New(store, &rheo.Options{Logger: quiet, ProcessName: process})
+	observer := &randomObserver{process: process}
+	client := rheo.New(store, &rheo.Options{Logger: quiet, ProcessName: process, Observer: observer})
 	stream, err := client.EnsureStream(ctx, randomQueue, &rheo.StreamConfig{Partitions: 2})
 	must(p.t, err)
 	group, err := stream.EnsureGroup(ctx, "workers", &rheo.GroupConfig{MaxAttempts: 1000, MinRetryDelay: time.Hour})
 	must(p.t, err)
 	txs := rheo.NewTransactor(db, db.BeginTx, nil)
-	instance := &randomInstance{db: db, txs: txs, process: process}
+	instance := &randomInstance{db: db, txs: txs, process: process, observer: observer}
 	if len(p.classes) == 1 {
 		instance.Table, err = jobs.New(ctx, group, txs, nil)
 	} else {

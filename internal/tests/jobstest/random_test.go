@@ -33,6 +33,7 @@ type randomRun struct {
 	requests    []*randomRequest
 	givenUpIDs  map[string]bool
 	replayedIDs map[string]bool
+	redrivenIDs map[string]bool
 	outages     []*report
 	stalls      []*report // when a worker could neither save nor renew its leases, although they may have lasted
 	reports     []*report
@@ -70,7 +71,8 @@ func newRandomRun(b *testbed) *randomRun {
 	tier.NoRerun(b.t)
 	r := &randomRun{
 		testbed: b, random: rand.New(rand.NewPCG(tier.Seed(b.t), 0)),
-		givenUpIDs: map[string]bool{}, replayedIDs: map[string]bool{}, reportsOf: map[string][]*report{}, counts: map[string]int{},
+		givenUpIDs: map[string]bool{}, replayedIDs: map[string]bool{}, redrivenIDs: map[string]bool{},
+		reportsOf: map[string][]*report{}, counts: map[string]int{},
 	}
 	r.openClasses()
 	for i := range r.workers {
@@ -140,13 +142,10 @@ func (r *randomRun) collect(lines <-chan string, endedAt time.Time) {
 
 // drain is a third worker for a moment, in the test's own process.
 func (r *randomRun) drain(int) {
-	a, err := openSQL(r.t.Context(), r.url, "", nil)
-	must(r.t, err)
-	defer a.close()
-	w, err := openRandomWorker(r.t.Context(), a, r.url)
-	must(r.t, err)
 	lines := make(chan string, 100_000)
-	w.print = func(line string) { lines <- line }
+	w, closeApp, err := openReportingWorker(r.t.Context(), r.url, func(line string) { lines <- line })
+	must(r.t, err)
+	defer closeApp()
 	_, err = w.newConsumer().Drain(r.t.Context())
 	must(r.t, err)
 	r.collect(lines, time.Now())

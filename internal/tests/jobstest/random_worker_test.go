@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/jobs"
+	"github.com/rheo-go/rheo/observe"
 )
 
 // This is the worker process of TestRandomSteps and TestCrashesUnderBatches.
@@ -24,6 +26,7 @@ type report struct {
 	Job, Key     string
 	Attempt, PID int
 	IsUnique     bool
+	IsNextStep   bool
 	Batch        jobs.Batch
 	Begin, End   time.Time
 	Succeeded    bool
@@ -57,37 +60,82 @@ func openRandomWorker(ctx context.Context, a *app, url string) (*randomWorker, e
 	return &randomWorker{Table: table, db: a.db, txs: txs, url: url}, err
 }
 
-func runRandomWorker(ctx context.Context, a *app) error {
-	w, err := openRandomWorker(ctx, a, os.Getenv(urlVariable))
+// openReportingWorker returns a worker with its own client, which the caller must close.
+func openReportingWorker(ctx context.Context, url string, printLine func(string)) (w *randomWorker, closeApp func(), err error) {
+	a, err := openSQL(ctx, url, "", &rheo.Options{Observer: reporter(printLine)})
+	if err != nil {
+		return nil, nil, err
+	}
+	w, err = openRandomWorker(ctx, a, url)
+	if err != nil {
+		a.close()
+		return nil, nil, err
+	}
+	w.print = printLine
+	return w, a.close, nil
+}
+
+func runRandomWorker(ctx context.Context, _ *app) error {
+	w, closeApp, err := openReportingWorker(ctx, os.Getenv(urlVariable), func(line string) { fmt.Println(line) })
 	if err != nil {
 		return err
 	}
-	w.print = func(line string) { fmt.Println(line) }
+	defer closeApp()
 	w.print("ready")
 	return w.newConsumer().Run(ctx)
 }
 
-func (w *randomWorker) reportCall(call string, d *rheo.Delivery, isHandler bool, do func() error) error {
-	r := report{Call: call, IsHandler: isHandler, Job: randomJobID(d.Stream, d.ID), Key: d.Key, Begin: time.Now()}
+// reporter prints the reports of whole deliveries, which begin before the queue starts the job.
+type reporter func(line string)
+
+// callKey is the key of the delivery's *report.
+type callKey struct{}
+
+func (printLine reporter) Start(ctx context.Context, operation observe.Operation) context.Context {
+	if operation.Name != observe.OperationHandle {
+		return ctx
+	}
+	e := operation.Events[0]
+	r := &report{Call: rand.Text(), Job: randomJobID(operation.Stream, e.ID), Attempt: e.Attempt, PID: os.Getpid(), Begin: time.Now()}
+	r.IsUnique = e.Metadata["rheo_unique"] != ""
+	printLine(string(rheo.JSON(r)))
+	return context.WithValue(ctx, callKey{}, r)
+}
+
+func (printLine reporter) End(ctx context.Context, operation observe.Operation, result observe.Result) {
+	if operation.Name == observe.OperationHandle {
+		r := *ctx.Value(callKey{}).(*report)
+		r.End = time.Now()
+		r.Succeeded = result.Err == nil
+		printLine(string(rheo.JSON(r)))
+	}
+}
+
+func (reporter) Notice(context.Context, observe.Notice) {}
+
+func (w *randomWorker) reportHandler(ctx context.Context, d *rheo.Delivery, do func() error) (call string, err error) {
+	r := *ctx.Value(callKey{}).(*report)
+	r.IsHandler = true
+	r.Key = d.Key
+	r.IsNextStep = d.Progress != ""
 	r.Batch = jobs.BatchOf(d.Event)
-	r.Attempt = d.Attempt
-	r.PID = os.Getpid()
-	r.IsUnique = d.Metadata["rheo_unique"] != ""
+	r.Begin = time.Now()
 	w.print(string(rheo.JSON(r)))
 	defer func() {
 		r.End = time.Now()
 		w.print(string(rheo.JSON(r)))
 	}()
-	err := do()
+	err = do()
 	r.Succeeded = err == nil
-	return err
+	return r.Call, err
 }
 
-type callKey struct{}
-
 func (w *randomWorker) newConsumer() *rheo.Consumer {
-	complete := rheo.InTx(w.txs, func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, _ string) error {
-		return w.CompleteTx(ctx, tx)
+	complete := rheo.InTx(w.txs, func(ctx context.Context, tx *sql.Tx, d *rheo.Delivery, _ string) error {
+		if d.Sequence%2 == 0 { // it makes no difference
+			return w.CompleteTx(ctx, tx)
+		}
+		return nil
 	})
 	play := func(ctx context.Context, d *rheo.Delivery, script string) error {
 		letter := script[min(d.Attempt, len(script))-1]
@@ -115,8 +163,7 @@ func (w *randomWorker) newConsumer() *rheo.Consumer {
 		return nil
 	}
 	work := func(ctx context.Context, d *rheo.Delivery, script string) error {
-		call := ctx.Value(callKey{}).(string)
-		err := w.reportCall(call, d, true, func() error { return play(ctx, d, script) })
+		call, err := w.reportHandler(ctx, d, func() error { return play(ctx, d, script) })
 		if err != nil {
 			return err
 		}
@@ -126,10 +173,18 @@ func (w *randomWorker) newConsumer() *rheo.Consumer {
 		}
 		return nil
 	}
-	next := rheo.Route(jobs.Handle(w.Table, Export, work, rheo.Policy{MaxAttempts: 2}))
+	policy := rheo.Policy{MaxAttempts: 2}
+	routes := []rheo.Handler{rheo.Route(Export.Handle(work).With(policy)), rheo.Route(jobs.Handle(w.Table, Export, work, policy))}
 	handler := func(ctx context.Context, d *rheo.Delivery) error {
-		call := rand.Text()
-		return w.reportCall(call, d, false, func() error { return next(context.WithValue(ctx, callKey{}, call), d) })
+		script, err := Export.Decode(d.Event)
+		if err != nil || d.Sequence%3 != 0 || strings.Contains(script, "p") {
+			return routes[d.Sequence%3/2](ctx, d)
+		}
+		err = work(ctx, d, script) // without a route or a policy
+		if errors.Is(err, errBusy) && d.Attempt >= policy.MaxAttempts {
+			return rheo.Reject(err)
+		}
+		return err
 	}
 	return w.NewConsumer(handler, &rheo.ConsumerOptions{IgnoreOutages: true, LeaseDuration: randomLease, StopTimeout: 50 * time.Millisecond})
 }
