@@ -306,19 +306,17 @@ func TestChecksOfABatchCostLittle(t *testing.T) {
 		last, members := m.addBatch(Import.New("", ""), append(failing, tomorrow(""))...)
 		handler := routePlainly(doAsTold, keepCounts)
 		m.drain(handler, &rheo.ConsumerOptions{IgnoreOutages: true})
-
 		const searchForMember = `m\.batch_id = w\.id`
+		expect(t, log.count(searchForMember) > 0, true)
+
 		log.reset()
 		m.drain(handler, nil)
 		expect(t, log.count(searchForMember), 0)
-		idle := log.count("")
 
 		m.cancel(members[300])
 		log.reset()
 		m.drain(handler, nil)
 		expect(t, m.job(last).Result, "{Succeeded:0 Failed:300 Cancelled:1 Unfinished:0}")
-		seen := map[string]int{}
-		for _, x := range log.texts { seen[fmt.Sprintf("%.150q", x)]++ }
-		for x, n := range seen { if n > 5 { t.Log(idle, n, x) } }
+		expect(t, log.count(`d\.attempts, d\.reason`), 0) // no dead letter was read
 	})
 }

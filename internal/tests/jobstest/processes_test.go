@@ -29,14 +29,14 @@ func runProcess(role, url string) error {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		stop()
 	}()
+	if role == "random" {
+		return runRandomWorker(ctx, url)
+	}
 	a, err := openSQL(ctx, url, "", nil)
 	if err != nil {
 		return err
 	}
 	defer a.close()
-	if role == "random" {
-		return runRandomWorker(ctx, a)
-	}
 	export := func(ctx context.Context, d *rheo.Delivery, args string) error {
 		if role == "commits" {
 			if err := a.completeInTx(ctx, d, args); err != nil {

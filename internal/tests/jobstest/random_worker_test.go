@@ -75,8 +75,8 @@ func openReportingWorker(ctx context.Context, url string, printLine func(string)
 	return w, a.close, nil
 }
 
-func runRandomWorker(ctx context.Context, _ *app) error {
-	w, closeApp, err := openReportingWorker(ctx, os.Getenv(urlVariable), func(line string) { fmt.Println(line) })
+func runRandomWorker(ctx context.Context, url string) error {
+	w, closeApp, err := openReportingWorker(ctx, url, func(line string) { fmt.Println(line) })
 	if err != nil {
 		return err
 	}
