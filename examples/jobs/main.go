@@ -67,7 +67,7 @@ func run(ctx context.Context, _ []string, out io.Writer) error {
 	}
 
 	// A service would call Run instead of Drain, which returns when no job is left.
-	handler := rheo.Route(jobs.Handle(table, Download, download, rheo.Policy{MaxAttempts: 5}))
+	handler := rheo.Route(Download.Handle(download).With(rheo.Policy{MaxAttempts: 5}))
 	if _, err := table.NewConsumer(handler, nil).Drain(ctx); err != nil {
 		return err
 	}

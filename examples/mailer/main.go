@@ -55,7 +55,7 @@ func main() {
 	if _, _, err := mail.Insert(ctx, job, 0); err != nil {
 		log.Fatal(err)
 	}
-	handler := rheo.Route(jobs.Handle(mail, Welcome, sendWelcome, rheo.Policy{}))
+	handler := rheo.Route(Welcome.Handle(sendWelcome))
 	if err := mail.Run(ctx, handler, nil); err != nil {
 		log.Fatal(err)
 	}

@@ -92,7 +92,9 @@ func newApp[X any](ctx context.Context, db *sql.DB, group *rheo.Group, txs rheo.
 		completeInTx: rheo.InTx(txs, func(ctx context.Context, tx X, _ *rheo.Delivery, _ string) error {
 			return t.CompleteTx(ctx, tx)
 		}),
-		ackInTx: rheo.InTx(txs, func(context.Context, X, *rheo.Delivery, string) error { return nil }),
+		ackInTx: func(ctx context.Context, d *rheo.Delivery, _ string) error {
+			return txs.Run(ctx, func(X) error { return nil }, d)
+		},
 		inTx: func(ctx context.Context, do func(insertFunc) error) error {
 			return txs.Run(ctx, func(tx X) error {
 				return do(func(event rheo.Event, delay time.Duration) (string, bool, error) {

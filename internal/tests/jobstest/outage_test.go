@@ -87,16 +87,13 @@ func TestReplyToASaveIsLost(t *testing.T) {
 func TestBrokenTableCostsNoAttempt(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		id := b.insertNew("alice")
-		worker, logged := b.openLoggingApp(b.url)
+		var outcomes outcomeCounter
+		logged := make(warnings, 1000)
+		worker := b.keep(openApp(b.t.Context(), b.url, &rheo.Options{Logger: slog.New(logged), Observer: &outcomes}))
 		b.exec("ALTER TABLE rheo_jobs RENAME TO away")
-		var deliveries atomic.Int64
-		next := rheo.Route(worker.handle(Export, succeed, rheo.Policy{MaxAttempts: 1}))
-		b.run(worker, func(ctx context.Context, d *rheo.Delivery) error {
-			deliveries.Add(1)
-			return next(ctx, d)
-		}, nil)
+		b.run(worker, rheo.Route(worker.handle(Export, succeed, rheo.Policy{MaxAttempts: 1})), nil)
 		logged.await(b.t, "cannot")
-		waitFor(b.t, "true", func() string { return fmt.Sprint(deliveries.Load() > 1) })
+		waitFor(b.t, "true", func() string { return fmt.Sprint(outcomes.others.Load() > 1) })
 		b.exec("ALTER TABLE away RENAME TO rheo_jobs")
 		b.awaitJob(id, "succeeded/1")
 	})

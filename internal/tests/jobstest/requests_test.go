@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,16 +35,9 @@ func (b *testbed) listAttempts(id string) string {
 func TestNewJobWaitsForItsCancelledTwin(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		t := b.t
-		worker := b.openApp()
-		next := b.newHandler(worker, rheo.Policy{})
-		var releases atomic.Int64
-		b.run(worker, func(ctx context.Context, d *rheo.Delivery) error {
-			err := next(ctx, d)
-			if err != nil {
-				releases.Add(1)
-			}
-			return err
-		}, nil)
+		var outcomes outcomeCounter
+		worker := b.keep(openApp(t.Context(), b.url, &rheo.Options{Observer: &outcomes}))
+		b.run(worker, b.newHandler(worker, rheo.Policy{}), nil)
 		for name, stop := range map[string]func(id string){"cancelled": func(id string) { b.cancel(id) }, "erased": func(string) { b.eraseKeys("erased") }} {
 			for _, add := range []func() string{
 				func() string { return b.insertNew(name) },
@@ -53,9 +45,9 @@ func TestNewJobWaitsForItsCancelledTwin(t *testing.T) {
 			} {
 				first := b.nextCall(b.insertNew(name))
 				stop(first.ID)
-				before := releases.Load()
+				before := outcomes.others.Load()
 				id := add()
-				waitFor(t, "true", func() string { return fmt.Sprint(releases.Load() > before) })
+				waitFor(t, "true", func() string { return fmt.Sprint(outcomes.others.Load() > before) })
 				expect(t, b.get(id).Status, jobs.Queued)
 				b.expectKeyTaken(name, id)
 				first.end(errBusy)
@@ -111,7 +103,7 @@ func TestJobWithoutAHandlerShowsItsAttempts(t *testing.T) {
 		t := b.t
 		q := b.newQueue("slow", "workers", nil, &rheo.GroupConfig{MinRetryDelay: time.Hour, MaxRetryDelay: time.Hour}, nil)
 		inserted := q.insert(Import.New("", ""), 0)
-		appended := "slow/" + q.append(Import.New("", ""))[0].ID
+		appended := "slow/" + q.append(jobs.Unique(Import.New("", "")))[0].ID
 		cancelled := q.insert(Import.New("", ""), 0)
 		q.cancel(cancelled)
 		q.drain(succeed)

@@ -1,11 +1,9 @@
 package jobstest_test
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"database/sql"
-	"log/slog"
 	"strings"
 	"sync"
 	"testing"
@@ -192,11 +190,6 @@ func TestSetUpMistakes(t *testing.T) {
 		_, err = jobs.Schema("oracle", nil)
 		expectError(t, err, rheo.ErrInvalid, `"mysql"`)
 		expectError(t, b.Run(ctx, nil, nil), rheo.ErrInvalid, "handler")
-
-		other := b.newQueue("other", "workers", nil, &rheo.GroupConfig{MaxAttempts: 1}, nil)
-		id := other.insertNew("alice")
-		other.run(other.app, rheo.Route(b.handle(Export, succeed, rheo.Policy{})), nil)
-		expectText(t, other.awaitJob(id, "failed/0").Error, "pass jobs.Handle the table that runs it")
 	})
 }
 
@@ -215,27 +208,6 @@ func TestTwoQueuesRunTogether(t *testing.T) {
 		expect(b.t, b.awaitJob(ids[1], "succeeded/1").Stream, "other")
 		stop()
 		must(b.t, <-ended)
-	})
-}
-
-// A plain handler for appended events is fine, but one for inserted jobs would ignore their cancellation.
-func TestPlainHandlerForInsertedJobWarns(t *testing.T) {
-	onDatabases(t, []string{"sqlite"}, func(b *testbed) {
-		var log bytes.Buffer
-		options := &rheo.Options{Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))}
-		worker := b.keep(openApp(b.t.Context(), b.url, options))
-		handler := rheo.Route(worker.handle(Export, succeed, rheo.Policy{}), Import.Handle(succeed))
-		hasWarned := func() bool {
-			_, err := worker.NewConsumer(handler, nil).Drain(b.t.Context())
-			must(b.t, err)
-			return strings.Contains(log.String(), "without jobs.Handle")
-		}
-		b.insertNew("alice")
-		_, err := b.Stream().Append(b.t.Context(), Import.New("alice", "args"))
-		must(b.t, err)
-		expect(b.t, hasWarned(), false)
-		b.insert(Import.New("alice", "args"), 0)
-		expect(b.t, hasWarned(), true)
 	})
 }
 
