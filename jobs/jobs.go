@@ -21,7 +21,7 @@
 //   - Once a job has finished, its status agrees with what its handler did, and it runs again only if you retry it, or if
 //     it has failed and you redrive or replay it. The result of a handler that has lost its lease may not count.
 //   - A unique job never runs beside its twin, except in a handler that has lost its lease.
-//   - The last job of a batch is published once, after all members have finished.
+//   - The last job of a batch starts only after all members have finished, also when it is retried.
 //
 // # Jobs whose events are gone
 //
