@@ -76,7 +76,7 @@ func (c *class) publishWaiting(ctx context.Context, r *jobtable.Row, check batch
 	})
 }
 
-// redeliverWaiting completes the retry of a last job that has had to wait again. It leaves an unfinished event alone,
+// redeliverWaiting replays the event of a last job that has had to wait again. It leaves an unfinished event alone,
 // because its delivery may be starting the job.
 func (c *class) redeliverWaiting(ctx context.Context, r *jobtable.Row, deadline time.Time) (isRedelivered bool, err error) {
 	rows := []*jobtable.Row{r}
@@ -85,11 +85,18 @@ func (c *class) redeliverWaiting(ctx context.Context, r *jobtable.Row, deadline 
 		timing.WaitUnlessEnded(settleInterval, ctx.Done())
 		fates, err = rheohook.Jobs.FindFates(c.group, ctx, rows)
 	}
-	if err != nil || fates[0].Kind < jobtable.Dead {
+	switch {
+	case err != nil, fates[0].Kind < jobtable.Dead, fates[0].Kind == jobtable.Erased:
+		return false, err
+	case fates[0].Kind != jobtable.Dead && !fates[0].IsInLog:
+		retry := &Plan{client: c.stream.Client()}
+		return true, retry.publishAgain(ctx, c.stream, r, new(Outcome))
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveGrace) // or a shutdown would leave the claim unused
+	defer cancel()
+	claimed, _, err := jobtable.TryEdits(ctx, rows, func(r *jobtable.Row) bool { return r.ClaimReplay(2 * saveGrace) })
+	if len(claimed) == 0 {
 		return false, err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveGrace) // a shutdown must not come between the two steps
-	defer cancel()
-	retry := &Plan{client: c.stream.Client()}
-	return true, retry.retryInGroup(ctx, c.group, rows, new(Outcome))
+	return true, rheohook.Jobs.Reopen(c.group, ctx, fates)
 }

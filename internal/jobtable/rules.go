@@ -175,11 +175,25 @@ func (r *Row) Requeue() bool {
 	return true
 }
 
-// WaitForBatch makes a last job wait for its members again. Its event is being acknowledged.
+// WaitForBatch makes a last job wait for its members again, and forgets its earlier run. Its event is being acknowledged.
 func (r *Row) WaitForBatch(e *match.Event) {
 	r.abandonRun()
 	r.Locate(e)
+	r.editLastAttempt(func(a *Attempt) { a.IsPaused = false })
 	r.Status = Waiting
+	r.Attempt = 0
+	r.Version = 0
+	r.Result = new(string)
+}
+
+// ClaimReplay chooses the one worker that replays the event of such a job, because a second replay would take the lease
+// from its handler. The job stays waiting until it starts, so that another worker takes over if that one crashes.
+func (r *Row) ClaimReplay(lastsFor time.Duration) bool {
+	if r.Version != 0 && time.Since(time.UnixMicro(r.UpdatedAt)) < lastsFor {
+		return false
+	}
+	r.Version = rand.Int64()
+	return true
 }
 
 // WaitWithKey makes a job queued, and gives a unique one its key.

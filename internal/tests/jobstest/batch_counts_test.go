@@ -169,6 +169,22 @@ func TestLastJobIsCancelledWhileItWaitsAgain(t *testing.T) {
 	})
 }
 
+func TestLastJobSurvivesACrashBeforeItsReplay(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		m := b.openMailer()
+		last, members := m.addFailedBatch()
+		m.retry(withIDs(members[0], last))
+		m.drain(routePlainly(snooze, needAll), nil)
+		m.cancel(members[0])
+		b.exec("UPDATE rheo_jobs SET version = 1 WHERE status = 'waiting'") // another worker's claim
+		m.start(routePlainly(succeed, needAll), nil)
+		passTime(5 * time.Second)
+		expect(b.t, m.job(last).Status, jobs.Waiting)
+		passTime(10 * time.Second)
+		expect(b.t, m.job(last).Result, "{Succeeded:1 Failed:0 Cancelled:1 Unfinished:0}")
+	})
+}
+
 func TestWorkersCompleteARetriedBatchQuietly(t *testing.T) {
 	inFakeTime(t, func(b *testbed) {
 		m := b.openMailer()

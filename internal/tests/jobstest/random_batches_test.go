@@ -144,6 +144,18 @@ func (p *randomPlay) insertBatchOf(size int) *randomJob {
 	return last
 }
 
+// publishLast is what a handler does after a member's delivery if the table's consumer isn't there to do it.
+func (p *randomPlay) publishLast(member *randomJob) {
+	last := member.last
+	if last == nil || last.status != jobs.Waiting || last.countRows().Unfinished > 0 || last.isEventUnfinished() {
+		return
+	}
+	last.publish()
+	if last.status == jobs.Waiting && p.readRecords()[last.id].Status == jobs.Queued { // its event had been trimmed
+		last.status = jobs.Queued
+	}
+}
+
 // pickBatch returns a last job that is waiting, or would wait again if it were retried.
 func (p *randomPlay) pickBatch() *randomJob {
 	return p.pick(func(j *randomJob) bool { return j.hasRow && (j.place == randomNowhere || j.status == jobs.Waiting) })

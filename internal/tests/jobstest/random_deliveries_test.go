@@ -170,7 +170,7 @@ func (p *randomPlay) start(j *randomJob) randomReaction {
 	want := p.react(j, h.Delivery, h.worker.process)
 	p.require(got == want, "the handler of %s %s, but in the model it %s", j.args.Secret, got, want)
 	if got != randomRuns {
-		j.publishLast()
+		p.publishLast(j)
 	}
 	switch got {
 	case randomRuns:
@@ -346,7 +346,7 @@ func (p *randomPlay) endHandler(h *randomHandler, ending randomEnding) {
 		p.applyOutcome(j, outcome)
 	}
 	if ending != randomInterrupt { // which leaves the handler without a context
-		j.publishLast()
+		p.publishLast(j)
 	}
 	isOver := j.status == jobs.Succeeded || j.status == jobs.Cancelled
 	if h.isLost() {

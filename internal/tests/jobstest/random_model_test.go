@@ -262,27 +262,11 @@ func (j *randomJob) isReady() bool {
 
 // publish gives a waiting job its event, or has that redelivered if the job has had to wait again.
 func (j *randomJob) publish() {
-	j.status = jobs.Queued
 	j.place = randomDue
 	if !j.isPublished {
+		j.status = jobs.Queued
 		j.isPublished = true
 		j.event = jobs.WithBatch(j.event, j.countRows())
-		return
-	}
-	j.attempt = 0
-	j.runs++
-	j.result = ""
-	j.latestRun = nil
-	if len(j.attempts) > 0 {
-		j.lastAttempt().isPaused = false
-	}
-}
-
-// publishLast is what a handler does after a member's delivery if the table's consumer isn't there to do it.
-func (j *randomJob) publishLast() {
-	last := j.last
-	if last != nil && last.status == jobs.Waiting && last.countRows().Unfinished == 0 && !last.isEventUnfinished() {
-		last.publish()
 	}
 }
 
@@ -309,6 +293,13 @@ func (j *randomJob) takeCounts() {
 func (j *randomJob) waitAgain() {
 	j.abandonRun()
 	j.status = jobs.Waiting
+	j.attempt = 0
+	j.runs++
+	j.result = ""
+	j.latestRun = nil
+	if len(j.attempts) > 0 {
+		j.lastAttempt().isPaused = false
+	}
 }
 
 type randomModel struct{ jobs []*randomJob }
