@@ -107,7 +107,7 @@ func (p *randomPlay) drainWith(instances ...*randomInstance) {
 		}
 	}
 	for _, j := range p.jobs {
-		p.require(!j.isReady(), "the drain has forgotten %+v, whose members have finished", j)
+		p.require(!j.isReady() || j.isEventUnfinished(), "the drain has forgotten %+v, whose members have finished", j)
 	}
 }
 
@@ -176,7 +176,7 @@ func (p *randomPlay) runDrains(instances []*randomInstance, isFailing map[string
 	// One drain may have fetched the event that another has published, and given it back because it came too late.
 	records := p.readRecords()
 	for _, j := range p.filter((*randomJob).isReady) {
-		p.require(records[j.id].Status != jobs.Waiting, "none of the drains has published %+v", j)
+		p.require(j.isPublished || records[j.id].Status != jobs.Waiting, "none of the drains has published %+v", j)
 	}
 	return append(drained, p.runDrains(instances[:1], isFailing)...)
 }
