@@ -69,23 +69,12 @@ func (g *Group) replayEvents(ctx context.Context, filter Filter) (int64, error) 
 			}
 		}
 		for event, err := range g.stream.query(ctx, filter, QueryOptions{}) {
-			isSelected := err == nil && meetsAll(own, &event) && !isAfterReplayEnd(ctx, &event)
+			isSelected := err == nil && meetsAll(own, &event)
 			if (err != nil || isSelected) && !yield(offset{event.Partition, event.Sequence}, err) {
 				return
 			}
 		}
 	})
-}
-
-type replayEndKey struct{}
-
-func withReplayEnd(ctx context.Context, last []int64) context.Context {
-	return context.WithValue(ctx, replayEndKey{}, last)
-}
-
-func isAfterReplayEnd(ctx context.Context, e *Event) bool {
-	last, hasEnd := ctx.Value(replayEndKey{}).([]int64)
-	return hasEnd && (e.Partition >= len(last) || e.Sequence > last[e.Partition])
 }
 
 // Seek moves the group to a position. Events after the position are delivered, even if the group had already

@@ -24,7 +24,6 @@ func init() {
 		SampleDeadLetters:   (*Group).sampleDeadLetters,
 		NextScheduled:       (*Client).findNextScheduled,
 		LimitKeeperOf:       func(c *Client) store.LimitKeeper { return c.store },
-		WithReplayEnd:       withReplayEnd,
 		RetryNow:            (*Group).retryEventsNow,
 		EndKeyThrottle:      (*Group).endKeyThrottle,
 		CountStranded:       (*Group).countStranded,

@@ -264,6 +264,32 @@ func readInRanges(ranges map[int][]store.Range, readPage func(after offset, limi
 	}
 }
 
+// cancelWithJob removes a scheduled event and cancels its job, which would otherwise keep out its twins until it was due.
+// Both happen in one transaction, which is the user's if the backend is bound to one.
+func (s *Stream) cancelWithJob(ctx context.Context, in *backend, stream *jobtable.Stream, key, name, version string) (cancelled bool, err error) {
+	if !in.inTx {
+		err = in.findJobPool().RunTx(ctx, func(ctx context.Context, tx jobtable.Tx) error {
+			bound, err := s.client.bindTx(ctx, tx.(Tx))
+			if err == nil {
+				cancelled, err = s.cancelWithJob(ctx, bound, stream, key, name, version)
+			}
+			return err
+		})
+		return cancelled && err == nil, err
+	}
+	id, err := s.unschedule(ctx, in, key, name, version)
+	if id == "" {
+		return false, err
+	}
+	err = s.cancelJobIn(ctx, in.findJobTx(), stream, id)
+	// Other events have rows only if an operator has acted on them, so cancelling those needs no right to the job table.
+	if errors.Is(err, ErrRefused) && !jobtable.IsInserted(s.name, id) {
+		warnIfJobsAreBehind(ctx, s.client.logger.With(slog.String("stream", s.name)), err)
+		return true, nil
+	}
+	return err == nil, err
+}
+
 // cancelJobIn cancels the job of a scheduled event that tx has just removed.
 func (s *Stream) cancelJobIn(ctx context.Context, tx jobtable.Tx, stream *jobtable.Stream, eventID string) error {
 	cancel := func(r *jobtable.Row) bool {
@@ -291,63 +317,6 @@ func (s *Stream) cancelJobIn(ctx context.Context, tx jobtable.Tx, stream *jobtab
 		}
 	}
 	return nil
-}
-
-// cancelWithJob is Cancel for the event of an inserted job, whose name is its ID. One transaction removes the event and
-// cancels the job, which would otherwise keep out its twins until it was due. Pass nil unless the user has a transaction.
-func (s *Stream) cancelWithJob(ctx context.Context, tx jobtable.Tx, key, name, version string) (cancelled bool, err error) {
-	cancel := func(ctx context.Context, tx jobtable.Tx) error {
-		bound, err := s.client.bindTx(ctx, tx.(Tx))
-		if err != nil {
-			return err
-		}
-		id, err := s.unschedule(ctx, bound, key, name, version)
-		cancelled = id != ""
-		if !cancelled {
-			return err
-		}
-		stream, err := tx.FindStream(ctx, s.name)
-		if err != nil {
-			return err
-		}
-		return s.cancelJobIn(ctx, tx, stream, name)
-	}
-	if tx != nil {
-		err = cancel(ctx, tx)
-	} else {
-		err = s.client.store.findJobPool().RunTx(ctx, cancel)
-	}
-	return cancelled && err == nil, err
-}
-
-// followCancel cancels the job of any other scheduled event, which has a row only if an operator has acted on it.
-func (s *Stream) followCancel(ctx context.Context, eventID string) {
-	pool := s.client.store.findJobPool()
-	if pool == nil {
-		return
-	}
-	stream, err := pool.FindStream(ctx, s.name)
-	if err == nil && len(stream.Queues) > 0 {
-		err = pool.RunTx(ctx, func(ctx context.Context, tx jobtable.Tx) error { return s.cancelJobIn(ctx, tx, stream, eventID) })
-	}
-	warnIfJobsAreBehind(ctx, s.client.logger.With(slog.String("stream", s.name)), err)
-}
-
-// followCancelIn is like followCancel in the user's transaction, which is nil if the store can't keep jobs.
-func (s *Stream) followCancelIn(ctx context.Context, tx jobtable.Tx, eventID string) error {
-	if tx == nil {
-		return nil
-	}
-	stream, err := tx.FindStream(ctx, s.name)
-	if err != nil {
-		return err
-	}
-	err = s.cancelJobIn(ctx, tx, stream, eventID)
-	if errors.Is(err, ErrRefused) { // a role that only schedules events needs no right to the job table
-		warnIfJobsAreBehind(ctx, s.client.logger.With(slog.String("stream", s.name)), err)
-		return nil
-	}
-	return err
 }
 
 // chunkEvents yields the events in pages that aren't empty.

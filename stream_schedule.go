@@ -226,19 +226,21 @@ func (s *Stream) cancelIn(ctx context.Context, in *backend, key, name, version s
 	if err := cmp.Or(s.checkScheduling(ctx), checkText("key", key, store.MaxKeyBytes), checkName("name", name)); err != nil {
 		return false, err
 	}
-	if jobtable.IsInserted(s.name, name) && in.findJobPool() != nil {
-		return s.cancelWithJob(ctx, in.findJobTx(), key, name, version)
+	var conn jobtable.Conn = in.findJobPool()
+	if in.inTx {
+		conn = in.findJobTx()
+	}
+	if conn != nil {
+		stream, err := conn.FindStream(ctx, s.name)
+		if err != nil {
+			return false, err
+		}
+		if len(stream.Queues) > 0 {
+			return s.cancelWithJob(ctx, in, stream, key, name, version)
+		}
 	}
 	id, err := s.unschedule(ctx, in, key, name, version)
-	if id == "" {
-		return false, err
-	}
-	if in.inTx {
-		err = s.followCancelIn(ctx, in.findJobTx(), id)
-		return err == nil, err
-	}
-	s.followCancel(ctx, id)
-	return true, nil
+	return id != "", err
 }
 
 // unschedule returns the ID of the event, or "" if none was kept from being appended.

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/jobs"
 )
 
@@ -101,7 +100,7 @@ func (s *jobSearch) returnURL() string {
 	return name + "?" + q.Encode()
 }
 
-func (v *view) planJobs(ctx context.Context, a *jobAction, s *jobSearch, check storehook.JobCheck) (*jobs.Plan, error) {
+func (v *view) planJobs(ctx context.Context, a *jobAction, s *jobSearch, keep func(id string, version int64) bool) (*jobs.Plan, error) {
 	switch {
 	case s.IsEmpty():
 		return nil, fmt.Errorf("%w: no job is selected; search for the jobs first", rheo.ErrInvalid)
@@ -115,7 +114,12 @@ func (v *view) planJobs(ctx context.Context, a *jobAction, s *jobSearch, check s
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	return a.plan(v.admin, storehook.WithJobCheck(ctx, check), filter)
+	plan, err := a.plan(v.admin, ctx, filter)
+	if err != nil {
+		return nil, err
+	}
+	plan.Narrow(keep)
+	return plan, nil
 }
 
 func (a *jobAction) confirmationPage() page {

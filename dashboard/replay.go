@@ -12,7 +12,6 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/reasons"
-	"github.com/rheo-go/rheo/internal/rheohook"
 )
 
 // A replay can redeliver millions of events, so this page lets the user narrow them down with a search, and counts them
@@ -287,13 +286,31 @@ func (v *view) runReplay(ctx context.Context, g *rheo.GroupInfo, form url.Values
 	if err != nil {
 		return result, errIncomplete
 	}
-	if len(ends) > 0 {
-		ctx = rheohook.Funcs.WithReplayEnd(ctx, ends)
-	}
-	n, err := v.group(groupID{g.Stream, g.Name}).Replay(ctx, filter)
+	n, err := replayUpTo(ctx, v.group(groupID{g.Stream, g.Name}), filter, ends)
 	result.done = int(n)
 	if n > 0 { // perform adds the pause of the whole group
 		result.more = formatPauses(v.readPauses(ctx, g).Delaying(filter.Keys...).WithoutGroup())
 	}
 	return result, err
+}
+
+// replayUpTo leaves out the events after each partition's end. Without ends, it replays all that match.
+func replayUpTo(ctx context.Context, group *rheo.Group, filter rheo.Filter, ends []int64) (total int64, err error) {
+	if len(ends) == 0 {
+		return group.Replay(ctx, filter)
+	}
+	for partition, end := range ends {
+		part := filter
+		part.Where = append(slices.Clone(filter.Where),
+			rheo.Condition{Field: "partition", Op: "=", Value: partition}, rheo.Condition{Field: "sequence", Op: "<=", Value: end})
+		n, err := group.Replay(ctx, part)
+		total += n
+		if err != nil && total > n {
+			err = fmt.Errorf("%w: only some partitions have been replayed: %w", rheo.ErrAmbiguous, err)
+		}
+		if err != nil {
+			return total, err
+		}
+	}
+	return total, nil
 }

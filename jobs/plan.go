@@ -9,7 +9,6 @@ import (
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
-	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -108,7 +107,7 @@ func (s *selection) planCancel(ctx context.Context, withScheduled bool) (*Plan, 
 			}
 			isRepeated := r.ID != "" && isCounted[r.ID]
 			isLate := r.Sequence != 0 && isNewer(r) // a scheduled event doesn't say when it was added
-			if !isRepeated && !isLate && storehook.PassesJobCheck(ctx, r.ID, r.Version) {
+			if !isRepeated && !isLate {
 				p.add(r)
 				p.rowless = append(p.rowless, r)
 				isCounted[r.ID] = true
@@ -119,7 +118,7 @@ func (s *selection) planCancel(ctx context.Context, withScheduled bool) (*Plan, 
 		if err != nil {
 			return nil, err
 		}
-		if !isNewer(r) && !isCounted[r.ID] && storehook.PassesJobCheck(ctx, r.ID, r.Version) {
+		if !isNewer(r) && !isCounted[r.ID] {
 			p.addRow(r)
 		}
 	}
@@ -148,13 +147,26 @@ func (s *selection) planRetry(ctx context.Context) (*Plan, error) {
 			return nil, err
 		}
 		hasChanged := !s.filter.AsOf.IsZero() && r.UpdatedAt > s.filter.AsOf.UnixMicro()
-		if !r.IsErased && !hasChanged && storehook.PassesJobCheck(ctx, r.ID, r.Version) {
+		if !r.IsErased && !hasChanged {
 			p.addRow(r)
 		}
 	}
 	unpublished, others := splitRows(p.rows, (*jobtable.Row).IsUnpublished)
 	p.rows = slices.Concat(others, unpublished) // or a last job would start before its members have been retried
 	return p, nil
+}
+
+// Narrow calls keep for each of the plan's jobs, and leaves out those for which it returns false. Use it to act, in a later
+// request, on just the jobs that a user has confirmed. A job's version changes whenever it starts or is retried.
+func (p *Plan) Narrow(keep func(id string, version int64) bool) {
+	isLeftOut := func(r *jobtable.Row) bool { return !keep(r.ID, r.Version) }
+	p.rowless = slices.DeleteFunc(p.rowless, isLeftOut)
+	p.rows = slices.DeleteFunc(p.rows, isLeftOut)
+	p.Count = 0
+	p.ByStatus = make(map[Status]int)
+	for _, r := range slices.Concat(p.rowless, p.rows) {
+		p.add(r)
+	}
 }
 
 // Apply acts on the jobs that the plan has counted, and on no others. It works in batches, so after an error the outcome

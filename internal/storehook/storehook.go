@@ -33,8 +33,6 @@ type Funcs[Client, Store, Group, GroupInfo, Delivery, PendingEvent, DeadLetter, 
 
 	// LimitKeeperOf returns the client's store, whose methods return rheo.ErrUnsupported if it keeps no records.
 	LimitKeeperOf func(c *Client) store.LimitKeeper
-	// WithReplayEnd makes rheo.Group.Replay leave out the events after the given sequence number of each partition.
-	WithReplayEnd func(ctx context.Context, last []int64) context.Context
 	// RetryNow is like rheo.Group.RetryNow for the given events.
 	RetryNow func(g *Group, ctx context.Context, events ...PendingEvent) (int, error)
 	// EndKeyThrottle is the second half of rheo.Group.RetryKeyNow.

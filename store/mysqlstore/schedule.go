@@ -86,7 +86,7 @@ func (s *stream) takeScheduled(ctx context.Context, q *session, events []rheo.Sc
 		slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(a.index, b.index) })
 		before := len(taken)
 		for _, r := range rows {
-			if e := some[r.index]; e.Version == "" || e.Version == r.version {
+			if e := some[r.index]; e.Version == "" || e.Version == r.version || r.id == "" { // see idsOf
 				e.ID = r.id
 				taken = append(taken, e)
 			}
@@ -118,7 +118,7 @@ func (m *mysqlStore) Unschedule(ctx context.Context, r store.ScheduleRequest, ev
 	return idsOf(taken), nil
 }
 
-// Unschedule implements [rheo.Scheduler]. The client never passes versions in a transaction.
+// Unschedule implements [rheo.Scheduler].
 func (t *txStore) Unschedule(ctx context.Context, r store.ScheduleRequest, events []rheo.ScheduledEvent) ([]string, error) {
 	if err := t.checkOpen(ctx); err != nil {
 		return nil, err
