@@ -5,6 +5,7 @@ import (
 	"context"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/store"
@@ -14,7 +15,7 @@ import (
 // the public API would need several calls per event.
 
 // findJobEvents returns the event of each row that is still in the stream, by its ID. A scheduled event has the sequence
-// number 0, and one that is about to get its number has -1.
+// number 0 and may lack its content, and one that is about to get its number has -1.
 func (s *Stream) findJobEvents(ctx context.Context, partitions int, rows []*jobtable.Row) (map[*jobtable.Row]*Event, error) {
 	byID := make(map[string]*jobtable.Row)
 	var wanted []eventID
@@ -41,31 +42,48 @@ func (s *Stream) findJobEvents(ctx context.Context, partitions int, rows []*jobt
 		}
 	}
 
-	// The rest takes two scans, which only a job that is still waiting for its event is worth.
-	var missing Filter
-	for id, r := range byID {
-		if found[r] == nil && (!r.IsFinished() || r.IsCancelRequested) {
-			missing.IDs = append(missing.IDs, id)
+	// Only a job that is still waiting for its event is worth a further search.
+	missing := slices.Clone(rows)
+	listMissing := func() (ids []string) {
+		missing = slices.DeleteFunc(missing, func(r *jobtable.Row) bool { return found[r] != nil || r.IsFinished() && !r.IsCancelRequested })
+		for _, r := range missing {
+			ids = append(ids, r.ListEventIDs()...)
 		}
+		return ids
 	}
-	if len(missing.IDs) == 0 {
+	if len(listMissing()) == 0 {
 		return found, nil
 	}
-	scheduled, err := Collect(s.Scheduled(ctx, missing))
+	scheduled, err := jobtable.FindScheduled(ctx, s.client.store.findJobPool(), missing)
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range scheduled {
-		note(e.Event)
+	for _, id := range scheduled {
+		note(Event{ID: id})
 	}
-	missing.IDs = slices.DeleteFunc(missing.IDs, func(id string) bool { return found[byID[id]] != nil })
-	for some := range slices.Chunk(missing.IDs, idsPerCall) { // last, because the events may have just become due
-		events, err := Collect(s.query(ctx, Filter{IDs: some}, QueryOptions{}))
+	// An event with a name of its own is due at its job's time, unless it has been scheduled again.
+	byRunAt := func(a, b *jobtable.Row) int { return cmp.Compare(a.RunAt, b.RunAt) }
+	near := jobtable.DueTimes{From: time.UnixMicro(slices.MinFunc(missing, byRunAt).RunAt), To: time.UnixMicro(slices.MaxFunc(missing, byRunAt).RunAt)}
+	for _, due := range []jobtable.DueTimes{near, {}} {
+		ids := listMissing()
+		if len(ids) == 0 {
+			return found, nil
+		}
+		pages, err := Collect(s.scheduledPagesIn(ctx, Filter{IDs: ids}, due))
 		if err != nil {
 			return nil, err
 		}
-		for _, e := range events {
-			note(e)
+		for _, e := range slices.Concat(pages...) {
+			note(e.Event)
+		}
+		for some := range slices.Chunk(listMissing(), idsPerCall) { // last, because the events may have just become due
+			events, err := Collect(s.query(ctx, Filter{IDs: some}, QueryOptions{}))
+			if err != nil {
+				return nil, err
+			}
+			for _, e := range events {
+				note(e)
+			}
 		}
 	}
 	return found, nil
@@ -261,27 +279,30 @@ func (g *Group) summarizeLetters(ctx context.Context) (count, lastFailedAt int64
 	return info.DeadLetters, info.LastFailedAt.UnixMicro(), err
 }
 
-// listUnfinished yields the matching events that the group has yet to finish. It follows the order in which events move,
-// so it may yield an event twice, but misses none. A scheduled event has its due time as its timestamp.
-func (g *Group) listUnfinished(ctx context.Context, filter Filter, withScheduled bool) iter.Seq2[Event, error] {
+// listUnfinished yields the matching events that the group has yet to finish, and the scheduled ones unless due is nil. It
+// follows the order in which events move, so it may yield an event twice, but misses none. A scheduled event has its due
+// time as its timestamp.
+func (g *Group) listUnfinished(ctx context.Context, filter Filter, due *jobtable.DueTimes) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		err := g.walkUnfinished(ctx, filter, withScheduled, func(e *Event) bool { return yield(*e, nil) })
+		err := g.walkUnfinished(ctx, filter, due, func(e *Event) bool { return yield(*e, nil) })
 		if err != nil {
 			yield(Event{}, err)
 		}
 	}
 }
 
-func (g *Group) walkUnfinished(ctx context.Context, filter Filter, withScheduled bool, visit func(*Event) bool) error {
+func (g *Group) walkUnfinished(ctx context.Context, filter Filter, due *jobtable.DueTimes, visit func(*Event) bool) error {
 	var scheduled []Event
-	if withScheduled {
-		for e, err := range g.stream.Scheduled(ctx, filter) {
+	if due != nil {
+		for page, err := range g.stream.scheduledPagesIn(ctx, filter, *due) {
 			if err != nil {
 				return err
 			}
-			if !jobtable.IsInserted(g.stream.name, e.ID) {
-				e.Timestamp = e.At
-				scheduled = append(scheduled, e.Event)
+			for _, e := range page {
+				if !jobtable.IsInserted(g.stream.name, e.ID) {
+					e.Timestamp = e.At
+					scheduled = append(scheduled, e.Event)
+				}
 			}
 		}
 	}

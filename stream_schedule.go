@@ -293,6 +293,11 @@ const (
 
 // scheduledPages yields the matching events in non-empty pages. An error is yielded last, without a page.
 func (s *Stream) scheduledPages(ctx context.Context, filter Filter) iter.Seq2[[]ScheduledEvent, error] {
+	return s.scheduledPagesIn(ctx, filter, jobtable.DueTimes{})
+}
+
+// scheduledPagesIn is like scheduledPages, but reads only the events that are due at the given times.
+func (s *Stream) scheduledPagesIn(ctx context.Context, filter Filter, due jobtable.DueTimes) iter.Seq2[[]ScheduledEvent, error] {
 	return func(yield func([]ScheduledEvent, error) bool) {
 		where, invalid := filter.parse()
 		if err := cmp.Or(s.checkScheduling(ctx), invalid); err != nil {
@@ -302,7 +307,8 @@ func (s *Stream) scheduledPages(ctx context.Context, filter Filter) iter.Seq2[[]
 		if slices.ContainsFunc(where, func(p store.Predicate) bool { return p.Field == "sequence" }) {
 			return
 		}
-		r := store.ScheduledRequest{Stream: s.name, Until: endTimestamp.Add(-time.Second), Limit: scheduledPageEvents, Bytes: scheduledPageBytes}
+		until := cmp.Or(due.To, endTimestamp.Add(-time.Second))
+		r := store.ScheduledRequest{Stream: s.name, AfterTime: due.From, Until: until, Limit: scheduledPageEvents, Bytes: scheduledPageBytes}
 		for {
 			page, err := s.client.store.Scheduled(ctx, r)
 			if err != nil {

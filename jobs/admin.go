@@ -106,11 +106,13 @@ func (a *Admin) get(ctx context.Context, id string) (Record, error) {
 	if found != nil {
 		return addMembers(ctx, s.newRecord(found), found)
 	}
-	for r, err := range s.listRowless(ctx, true) {
-		if err != nil {
-			return Record{}, err
-		}
-		return s.newRecord(r), nil
+	_, at := jobtable.ParseOccurrence(id) // any other ID takes a search of all scheduled events
+	rowless, err := s.listRowless(ctx, &jobtable.DueTimes{From: at, To: at})
+	if err != nil {
+		return Record{}, err
+	}
+	if len(rowless) > 0 {
+		return s.newRecord(rowless[0]), nil
 	}
 	return Record{}, newNotFoundError(id)
 }

@@ -48,7 +48,7 @@ func (c *class) cancelAppended(ctx context.Context, id string) (bool, error) {
 		return false, err
 	}
 	s.keepOwnersOf(id)
-	plan, err := s.planCancel(ctx, false)
+	plan, err := s.planCancel(ctx, nil)
 	if err != nil {
 		return false, err
 	}

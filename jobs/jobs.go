@@ -117,6 +117,8 @@ type class struct {
 	known    atomic.Pointer[jobtable.Stream]
 	running  *runningJobs // of all classes
 	warnedAt sync.Map     // an *atomic.Int64 in Unix seconds for each message
+
+	deciding [64]sync.Mutex // by unique key; see findEarlierTwin
 }
 
 // New is like [Open] for a group that you have created yourself, but its table has no priorities and removes no old

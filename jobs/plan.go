@@ -50,7 +50,7 @@ func (o *Outcome) skip(reason string, count int) {
 func (a *Admin) PlanCancel(ctx context.Context, filter Filter) (plan *Plan, err error) {
 	s, err := a.selectForChange(ctx, &filter)
 	if err == nil {
-		plan, err = s.planCancel(ctx, true)
+		plan, err = s.planCancel(ctx, new(jobtable.DueTimes))
 	}
 	return plan, wrapError("select the jobs to cancel", err)
 }
@@ -93,7 +93,7 @@ func (p *Plan) addRow(r *jobtable.Row) {
 }
 
 // planCancel looks for jobs without a row first, so that it can't miss one that gets its row in between.
-func (s *selection) planCancel(ctx context.Context, withScheduled bool) (*Plan, error) {
+func (s *selection) planCancel(ctx context.Context, due *jobtable.DueTimes) (*Plan, error) {
 	p := &Plan{ByStatus: make(map[Status]int), client: s.client}
 	if !s.keepStatuses(jobtable.UnfinishedStatuses) {
 		return p, nil
@@ -101,10 +101,11 @@ func (s *selection) planCancel(ctx context.Context, withScheduled bool) (*Plan, 
 	isNewer := func(r *jobtable.Row) bool { return !s.filter.AsOf.IsZero() && r.AddedAt().After(s.filter.AsOf) }
 	isCounted := make(map[string]bool)
 	if slices.Contains(s.search.Statuses, jobtable.Queued) {
-		for r, err := range s.listRowless(ctx, withScheduled) {
-			if err != nil {
-				return nil, err
-			}
+		rowless, err := s.listRowless(ctx, due)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range rowless {
 			isRepeated := r.ID != "" && isCounted[r.ID]
 			isLate := r.Sequence != 0 && isNewer(r) // a scheduled event doesn't say when it was added
 			if !isRepeated && !isLate {

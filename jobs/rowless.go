@@ -3,7 +3,6 @@ package jobs
 import (
 	"context"
 	"errors"
-	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -17,28 +16,23 @@ import (
 // A job from Append, Schedule or Repeat gets its row when it is first delivered. Until then, only its event says that it
 // exists. This file finds such jobs among the events that a group has yet to finish.
 
-// listRowless yields a row that isn't stored for each matching job that has none. Its ID is empty if another job has
-// taken the ID of a scheduled event.
-func (s *selection) listRowless(ctx context.Context, withScheduled bool) iter.Seq2[*jobtable.Row, error] {
-	return func(yield func(*jobtable.Row, error) bool) {
-		for _, source := range s.search.Sources {
-			for _, queue := range source.Stream.Queues {
-				if queue.Name != source.Table.Name {
-					continue
-				}
-				rows, err := s.findRowless(ctx, source, queue.Group, withScheduled)
-				if err != nil && !errors.Is(err, rheo.ErrNotFound) { // the group may have been deleted
-					yield(nil, err)
-					return
-				}
-				for _, r := range rows {
-					if !yield(r, nil) {
-						return
-					}
-				}
+// listRowless returns a row that isn't stored for each matching job that has none. Its ID is empty if another job has
+// taken the ID of a scheduled event. Scheduled events are left out if due is nil.
+func (s *selection) listRowless(ctx context.Context, due *jobtable.DueTimes) (all []*jobtable.Row, err error) {
+	for _, source := range s.search.Sources {
+		filter, ok := s.chooseEventFilter(source.Stream)
+		for _, queue := range source.Stream.Queues {
+			if !ok || queue.Name != source.Table.Name {
+				continue
 			}
+			rows, _, err := findUnfinished(ctx, source.Table, s.client.Stream(source.Stream.Name).Group(queue.Group), filter, due)
+			if err != nil && !errors.Is(err, rheo.ErrNotFound) { // the group may have been deleted
+				return nil, err
+			}
+			all = append(all, rows...)
 		}
 	}
+	return all, nil
 }
 
 // chooseEventFilter returns false if the selection has only the IDs of inserted jobs, which always have rows.
@@ -54,48 +48,41 @@ func (s *selection) chooseEventFilter(stream *jobtable.Stream) (filter rheo.Filt
 	return filter, len(filter.IDs) > 0 || len(s.filter.IDs) == 0
 }
 
-func (s *selection) findRowless(ctx context.Context, source jobtable.Source, group string, withScheduled bool) (rows []*jobtable.Row, err error) {
-	filter, ok := s.chooseEventFilter(source.Stream)
-	if !ok {
-		return nil, nil
-	}
-	client, err := rheohook.Jobs.DescribeClient(s.client, ctx)
-	if err != nil {
-		return nil, err
-	}
-	var stream *jobtable.Stream // with what a new row needs
-	var page []*match.Event
-	lookUp := func() (err error) {
-		if len(page) > 0 && stream == nil {
-			stream, err = client.Pool.FindStream(ctx, source.Stream.Name)
-		}
-		if len(page) == 0 || err != nil {
-			return err
-		}
-		slots, err := source.Table.FindSlots(ctx, stream, group, page)
-		for i, slot := range slots {
-			if slot.Row == nil && !slot.IsDuplicate {
-				r := source.Table.NewRow(stream, group, slot.ID, page[i], page[i].Timestamp)
-				r.Locate(page[i])
-				r.UpdatedAt = min(r.RunAt, time.Now().UnixMicro())
-				rows = append(rows, r)
-			}
-		}
-		page = nil
-		return err
-	}
-	for e, err := range rheohook.Jobs.ListUnfinished(s.client.Stream(source.Stream.Name).Group(group), ctx, filter, withScheduled) {
+// findUnfinished returns the jobs of a group's unfinished events, other than inserted ones: a new row for each that has
+// none, and the stored rows of the rest.
+func findUnfinished(
+	ctx context.Context, table *jobtable.Table, group *rheo.Group, filter rheo.Filter, due *jobtable.DueTimes,
+) (rowless, stored []*jobtable.Row, err error) {
+	var events []*match.Event
+	for e, err := range rheohook.Jobs.ListUnfinished(group, ctx, filter, due) {
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
-		if !jobtable.IsInserted(source.Stream.Name, e.ID) {
-			page = append(page, (*match.Event)(&e))
-		}
-		if len(page) == jobtable.ListSize {
-			if err := lookUp(); err != nil {
-				return nil, err
-			}
+		if !jobtable.IsInserted(group.Stream().Name(), e.ID) {
+			events = append(events, (*match.Event)(&e))
 		}
 	}
-	return rows, lookUp()
+	if len(events) == 0 {
+		return nil, nil, nil
+	}
+	client, err := rheohook.Jobs.DescribeClient(group.Stream().Client(), ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	stream, err := client.Pool.FindStream(ctx, group.Stream().Name()) // with what a new row needs
+	if err != nil {
+		return nil, nil, err
+	}
+	slots, err := table.FindSlots(ctx, stream, group.Name(), events)
+	for i, slot := range slots {
+		if slot.Row != nil {
+			stored = append(stored, slot.Row)
+		} else if !slot.IsDuplicate {
+			r := table.NewRow(stream, group.Name(), slot.ID, events[i], events[i].Timestamp)
+			r.Locate(events[i])
+			r.UpdatedAt = min(r.RunAt, time.Now().UnixMicro())
+			rowless = append(rowless, r)
+		}
+	}
+	return rowless, stored, err
 }

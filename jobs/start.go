@@ -126,9 +126,13 @@ func (r *run) addRunning(ctx context.Context, id string) (*jobtable.Row, error) 
 func (r *run) addUnique(ctx context.Context, row *jobtable.Row) (*jobtable.Row, error) {
 	row.Locate(r.event)
 	row.Attempt = r.delivery.Attempt
-	isAdded, twin, err := r.table.Add(ctx, row)
+	var isAdded bool
+	twin, err := r.findEarlierTwin(ctx, row)
+	if err == nil && twin == "" {
+		isAdded, twin, err = r.table.Add(ctx, row)
+	}
 	if err == nil && twin != "" {
-		row.Skip(describeTwin(twin))
+		row.Skip(jobtable.DescribeTwin(twin))
 		isAdded, _, err = r.table.Add(ctx, row)
 	}
 	switch {
@@ -179,16 +183,23 @@ func (r *run) takeOver(ctx context.Context, old *jobtable.Row) (_ *jobtable.Row,
 	return row, err
 }
 
-// takeKey returns the row of a unique job that had failed, once it has its key again.
-func (r *run) takeKey(ctx context.Context, old *jobtable.Row) (*jobtable.Row, error) {
+// takeKey returns the row of a unique job that had failed, or of a restored occurrence, once it has its key again.
+func (r *run) takeKey(ctx context.Context, old *jobtable.Row) (_ *jobtable.Row, err error) {
 	row := *old
 	row.WaitWithKey()
-	isSwapped, twin, err := r.table.Swap(ctx, old, &row)
+	var isSwapped bool
+	var twin string
+	if isRestored(old) {
+		twin, err = r.findEarlierTwin(ctx, &row)
+	}
+	if err == nil && twin == "" {
+		isSwapped, twin, err = r.table.Swap(ctx, old, &row)
+	}
 	switch {
 	case err != nil:
 		return nil, err
-	case twin != "" && r.isStrict(): // a rejected event would block the twin behind it forever
-		return nil, r.skipJob(ctx, old, describeTwin(twin))
+	case twin != "" && (isRestored(old) || r.isStrict()): // in strict order, a rejected event would block its twin forever
+		return nil, r.skipJob(ctx, old, jobtable.DescribeTwin(twin))
 	case twin != "":
 		return nil, &twinError{twin}
 	case !isSwapped:
@@ -201,7 +212,7 @@ func (r *run) takeKey(ctx context.Context, old *jobtable.Row) (*jobtable.Row, er
 type twinError struct{ id string }
 
 func (e *twinError) Error() string {
-	return describeTwin(e.id) + "; redrive this one after it has finished"
+	return jobtable.DescribeTwin(e.id) + "; redrive this one after it has finished"
 }
 
 // skipJob marks a job as cancelled, with no event left to come, and returns errSkipped if that has worked.

@@ -87,9 +87,10 @@ const (
 
 // Layout describes a store's own tables.
 type Layout struct {
-	Dialect Dialect
-	Streams string // the quoted name of the table of streams
-	Schema  string // on PostgreSQL, the schema that the store's options name
+	Dialect   Dialect
+	Streams   string // the quoted name of the table of streams
+	Scheduled string // likewise, for the scheduled events
+	Schema    string // on PostgreSQL, the schema that the store's options name
 }
 
 // Statement is SQL with its arguments, whose placeholders are $1, $2 and so on for PostgreSQL, and question marks

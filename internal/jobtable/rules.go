@@ -166,6 +166,9 @@ func (r *Row) Requeue() bool {
 		return false
 	}
 	r.WaitWithKey()
+	if r.IsUnique && r.isFutureOccurrence() { // it would keep out earlier ones, and never come if the schedule changed
+		r.UniqueKey = ""
+	}
 	if r.IsUnpublished() {
 		r.Status = Waiting
 	}

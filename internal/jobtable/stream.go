@@ -1,6 +1,10 @@
 package jobtable
 
-import "context"
+import (
+	"context"
+	"slices"
+	"time"
+)
 
 // StreamRow is a row of the store's table of streams.
 type StreamRow struct {
@@ -39,4 +43,26 @@ func SwapSettings(ctx context.Context, conn Conn, row *StreamRow, settings strin
 	statement.Changed = &changed
 	err = conn.Run(ctx, WritingIfOpen, statement)
 	return changed > 0, err
+}
+
+// DueTimes selects the scheduled events that are due from From to To. The zero value selects all.
+type DueTimes struct{ From, To time.Time }
+
+// FindScheduled returns the IDs of those of the rows' events that are scheduled under their ID, as a delayed job's is.
+// The store's own methods can find a scheduled event only by its time, which any number of jobs may share.
+func FindScheduled(ctx context.Context, conn Conn, rows []*Row) (ids []string, err error) {
+	const rowsPerStatement = 50
+	t := openStreams(conn)
+	for some := range slices.Chunk(rows, rowsPerStatement) {
+		queries := make([]Statement, len(some))
+		for i, r := range some {
+			queries[i] = t.newStatement("find_scheduled", r.Stream, Private(r.Key), r.ListEventIDs()[0])
+		}
+		var found []string
+		if err := conn.Run(ctx, Reading, readInto(t.unite(queries), &found, scanValue[string])); err != nil {
+			return nil, err
+		}
+		ids = append(ids, found...)
+	}
+	return ids, nil
 }

@@ -37,8 +37,8 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, Drai
 	FailDead func(g *Group, ctx context.Context, rows []*jobtable.Row) error
 	// SummarizeLetters returns two numbers, of which one changes when the group gets a dead letter.
 	SummarizeLetters func(g *Group, ctx context.Context) (count, lastFailedAt int64, err error)
-	// ListUnfinished yields the matching events that the group has yet to finish.
-	ListUnfinished func(g *Group, ctx context.Context, f Filter, withScheduled bool) iter.Seq2[Event, error]
+	// ListUnfinished yields the matching events that the group has yet to finish, and the scheduled ones unless due is nil.
+	ListUnfinished func(g *Group, ctx context.Context, f Filter, due *jobtable.DueTimes) iter.Seq2[Event, error]
 	// Reopen redelivers the events of jobs that are to run again.
 	Reopen func(g *Group, ctx context.Context, fates []jobtable.Fate) error
 	// WantAll counts as a call of EnsureGroup without a filter, but doesn't contact the store.

@@ -22,7 +22,8 @@ func (t *txStore) JobTx() storeparts.JobTx {
 }
 
 func (m *mysqlStore) describeForJobs() storeparts.JobLayout {
-	return storeparts.JobLayout{Dialect: storeparts.MySQL, Streams: "`" + m.options.Prefix + "streams`"}
+	prefix := "`" + m.options.Prefix
+	return storeparts.JobLayout{Dialect: storeparts.MySQL, Streams: prefix + "streams`", Scheduled: prefix + "scheduled`"}
 }
 
 func (m *mysqlStore) runJobStatements(ctx context.Context, access storeparts.JobAccess, statements ...storeparts.JobStatement) error {

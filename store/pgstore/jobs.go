@@ -28,7 +28,9 @@ func (t *txStore) JobTx() storeparts.JobTx {
 }
 
 func (p *pgStore) describeForJobs() storeparts.JobLayout {
-	return storeparts.JobLayout{Dialect: storeparts.Postgres, Streams: p.names.quoteName("streams"), Schema: p.names.schema}
+	return storeparts.JobLayout{
+		Dialect: storeparts.Postgres, Streams: p.names.quoteName("streams"), Scheduled: p.names.quoteName("scheduled"), Schema: p.names.schema,
+	}
 }
 
 func (p *pgStore) runJobStatements(ctx context.Context, access storeparts.JobAccess, statements ...storeparts.JobStatement) error {

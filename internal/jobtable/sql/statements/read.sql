@@ -2,7 +2,7 @@
 -- the general statement there. statements.go fills in the placeholders:
 --
 --   {table}, {keys}   the quoted names of the tables; only MySQL has the second
---   {streams}         the store's table of streams
+--   {streams}         the store's table of streams; {scheduled} has its scheduled events
 --   {use INDEX}       on MySQL, a hint that keeps the server from scanning and locking another index
 --   {for update}      the locking clause, which SQLite lacks
 --   {list}            all parameters after the numbered ones
@@ -31,6 +31,23 @@ SELECT {:state} FROM {table} WHERE id = $1 {for update}
 -- name: list_of_event
 -- The rows whose ID is $1, or $1 with a suffix that starts with '#'. $2 ends with the character after that.
 SELECT id, run_at FROM {table} {use PRIMARY} WHERE id >= $1 AND id < $2
+
+-- name: is_decided
+-- The occurrences with IDs from $1 to $2 that have held their key or were cancelled as duplicates.
+id >= $1 AND id < $2 AND (stream_id = $3 OR queue_id = $3) AND consumer_group = $4 AND type = $5 AND job_key = $6 AND is_unique = TRUE
+AND (unique_key IS NOT NULL OR attempts <> '' OR status = 'cancelled' AND error <> '')
+
+-- name: find_decided_by_id
+SELECT id FROM {table} {use PRIMARY} WHERE {:is_decided} ORDER BY id DESC LIMIT 1
+
+-- name: find_decided_by_time
+SELECT {:state} FROM {table} {use PRIMARY} WHERE {:is_decided} ORDER BY run_at DESC LIMIT 1
+
+-- name: find_scheduled
+SELECT id FROM {scheduled} WHERE stream_id = (SELECT id FROM {streams} WHERE name = $1) AND key = $2 AND name = $3
+
+-- name: find_scheduled_mysql
+SELECT id FROM {scheduled} {use PRIMARY} WHERE stream_id = (SELECT id FROM {streams} WHERE name = $1) AND event_key = $2 AND name = $3
 
 -- name: in_period
 -- The jobs that are due from $3 on, and come before the cursor ($4, $5).
