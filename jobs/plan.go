@@ -80,13 +80,15 @@ func (a *Admin) selectForChange(ctx context.Context, f *Filter) (*selection, err
 	return a.selectJobs(ctx, f, true)
 }
 
-func (p *Plan) add(r *jobtable.Row) {
-	p.Count++
-	p.ByStatus[Status(r.Status)]++
+func (p *Plan) count() {
+	p.Count = len(p.rowless) + len(p.rows)
+	p.ByStatus = make(map[Status]int)
+	for _, r := range slices.Concat(p.rowless, p.rows) {
+		p.ByStatus[Status(r.Status)]++
+	}
 }
 
 func (p *Plan) addRow(r *jobtable.Row) {
-	p.add(r)
 	r.Args = "" // a plan can have many rows
 	r.Metadata = ""
 	p.rows = append(p.rows, r)
@@ -109,7 +111,6 @@ func (s *selection) planCancel(ctx context.Context, due *jobtable.DueTimes) (*Pl
 			isRepeated := r.ID != "" && isCounted[r.ID]
 			isLate := r.Sequence != 0 && isNewer(r) // a scheduled event doesn't say when it was added
 			if !isRepeated && !isLate {
-				p.add(r)
 				p.rowless = append(p.rowless, r)
 				isCounted[r.ID] = true
 			}
@@ -124,6 +125,7 @@ func (s *selection) planCancel(ctx context.Context, due *jobtable.DueTimes) (*Pl
 		}
 	}
 	p.rows = slices.Concat(splitForCancel(p.rows)...)
+	p.count()
 	return p, nil
 }
 
@@ -154,6 +156,7 @@ func (s *selection) planRetry(ctx context.Context) (*Plan, error) {
 	}
 	unpublished, others := splitRows(p.rows, (*jobtable.Row).IsUnpublished)
 	p.rows = slices.Concat(others, unpublished) // or a last job would start before its members have been retried
+	p.count()
 	return p, nil
 }
 
@@ -163,11 +166,7 @@ func (p *Plan) Narrow(keep func(id string, version int64) bool) {
 	isLeftOut := func(r *jobtable.Row) bool { return !keep(r.ID, r.Version) }
 	p.rowless = slices.DeleteFunc(p.rowless, isLeftOut)
 	p.rows = slices.DeleteFunc(p.rows, isLeftOut)
-	p.Count = 0
-	p.ByStatus = make(map[Status]int)
-	for _, r := range slices.Concat(p.rowless, p.rows) {
-		p.add(r)
-	}
+	p.count()
 }
 
 // Apply acts on the jobs that the plan has counted, and on no others. It works in batches, so after an error the outcome
