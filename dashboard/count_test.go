@@ -207,3 +207,18 @@ func TestRetrySaysThatTheGroupIsThrottled(t *testing.T) {
 		b.see(b.press("retry-now?"+ofBilling, "").Header().Get("Location"), "gets nothing until the throttle ends")
 	})
 }
+
+func TestReplayEndsWhereEachPartitionWasCounted(t *testing.T) {
+	withDashboard(t, func(b *testbed) {
+		keys := []string{"a", "b", "c", "d", "e", "f"}
+		group := b.createBilling(3, nil, keys...)
+		b.consume(group, rejectAll)
+		b.pass(time.Minute)
+		page := b.see("replay?since=1h&"+ofBilling, "Replay 6 events")
+		for _, key := range keys {
+			must(group.Stream().Append(b.Context(), rheo.Event{Key: key}))
+		}
+		b.consume(group, rejectAll)
+		b.see(b.submit(page, "").Header().Get("Location"), "6 events will be delivered again.")
+	})
+}

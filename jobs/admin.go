@@ -75,7 +75,8 @@ func newRecord(r *jobtable.Row, stream *jobtable.Stream) Record {
 	return record
 }
 
-// Get returns a job, which may be an appended or scheduled one that has no row yet. If there is none, the error is
+// Get returns a job, which may be an appended or scheduled one that has no row yet. A scheduled event whose ID is like
+// that of a periodic job is found only if it is due at the time in its ID. If there is no such job, the error is
 // [rheo.ErrNotFound].
 func (a *Admin) Get(ctx context.Context, id string) (Record, error) {
 	record, err := a.get(ctx, id)

@@ -252,3 +252,17 @@ func TestCancelDoesNotBringErasedDataBack(t *testing.T) {
 		expect(b.t, b.countSecrets(), 0)
 	})
 }
+
+func TestNarrowedPlanLeavesTheOtherJobsAlone(t *testing.T) {
+	onAnyDatabase(t, func(b *testbed) {
+		chosen := []string{b.insertNew("alice"), b.scheduleReminder("carol")}
+		b.insertNew("bob")
+		b.append(Export.New("dave", ""))
+		plan, err := b.admin().PlanCancel(b.t.Context(), jobs.Filter{Streams: []string{"jobs"}})
+		must(b.t, err)
+		plan.Narrow(func(id string, _ int64) bool { return slices.Contains(chosen, id) })
+		expect(b.t, fmt.Sprint(plan.ByStatus), "map[queued:2]")
+		expect(b.t, b.apply(plan, nil), "2 of 2")
+		expect(b.t, b.listRuns(), "bob dave")
+	})
+}
