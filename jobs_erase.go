@@ -133,7 +133,8 @@ func (e *jobErasure) explainMissing(ctx context.Context, missing error) error {
 		}
 		hasRows, err := table.HasRows(ctx, e.stream)
 		if hasRows {
-			return fmt.Errorf("%w, but %s has jobs of this stream; rename it back, or put its name into jobs.Options", missing, table.Name)
+			return fmt.Errorf("%w, but %s has jobs of this stream; rename it back, or call jobs.New once with its name in jobs.Options, "+
+				"and pass that name in every process", missing, table.Name)
 		}
 		if err != nil && !errors.Is(err, ErrRefused) {
 			return err

@@ -59,12 +59,13 @@ import (
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/internal/storehook"
+	"github.com/rheo-go/rheo/store"
 )
 
 // Options configures a [Table].
 type Options struct {
 	// Table is the name of the SQL table. On PostgreSQL and MySQL it may include a schema, as in "work.jobs". Default:
-	// "rheo_jobs".
+	// "rheo_jobs". All processes of a queue must name the same table.
 	Table string
 	// Priorities lists the priorities besides [Normal] with which this process inserts jobs. It works only with [Open].
 	// Default: none.
@@ -154,57 +155,58 @@ func newClass(client storehook.JobClient, group *rheo.Group) *class {
 
 func openClass[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], name string) (*class, error) {
 	client := group.Stream().Client()
-	described, err := rheohook.Jobs.DescribeClient(client, ctx)
+	described, table, err := locateTable(ctx, client, txs, name)
 	if err != nil {
 		return nil, err
 	}
-	pool := described.Pool
 	c := newClass(described, group)
-	named, err := jobtable.OpenNamed(pool, name)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := pool.FindStream(ctx, c.stream.Name()); err != nil {
+	if _, err := described.Pool.FindStream(ctx, c.stream.Name()); err != nil {
 		return nil, fmt.Errorf("stream %q: %w", c.stream.Name(), err)
 	}
-	named, err = locateInTx(ctx, client, txs, named)
+	c.table, err = ensureTable(ctx, client, described, table)
 	if err != nil {
 		return nil, err
 	}
-	if err := named.Ensure(ctx); err != nil {
-		return nil, err
-	}
-	c.table, err = named.Locate(ctx, pool)
-	if err != nil {
-		return nil, err
-	}
-	advice, err := claimRows(ctx, client, pool, c.table, false)
-	if err != nil {
-		return nil, err
-	}
-	for _, text := range advice {
-		described.Logger.WarnContext(ctx, text)
-	}
-	if _, err := c.refreshStream(ctx); err != nil {
-		return nil, err
-	}
-	return c, removeDefaultOrdering(ctx, group)
+	return c, c.adoptGroup(ctx)
 }
 
-// locateInTx returns the table that the transactor's connections find, whose search_path may differ from the store's. It
+// locateTable prefers the table that the transactor's connections find, whose search_path may differ from the store's. It
 // also checks that the transactor works with the store.
-func locateInTx[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X], named *jobtable.Table) (located *jobtable.Table, err error) {
+func locateTable[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X], name string) (storehook.JobClient, *jobtable.Table, error) {
+	described, err := rheohook.Jobs.DescribeClient(client, ctx)
+	if err != nil {
+		return described, nil, err
+	}
+	table, err := jobtable.OpenNamed(described.Pool, name)
+	if err != nil {
+		return described, nil, err
+	}
 	err = txs.Run(ctx, func(tx X) error {
 		bound, err := rheohook.Jobs.BindTx(client, ctx, txs.Tx(tx))
 		if err == nil {
-			located, err = named.Locate(ctx, bound)
+			table, err = table.Locate(ctx, bound)
 		}
 		return err
 	})
-	if err != nil && errkind.Reason(err) == "ambiguous" { // the driver's own error, which has none of Rheo's kinds
-		return nil, fmt.Errorf("%w: the transactor cannot run a transaction: %w", rheo.ErrUnavailable, err)
+	if err == nil {
+		table, err = table.Locate(ctx, described.Pool)
+	} else if errkind.Reason(err) == "ambiguous" { // the driver's own error, which has none of Rheo's kinds
+		err = fmt.Errorf("%w: the transactor cannot run a transaction: %w", rheo.ErrUnavailable, err)
 	}
-	return located, err
+	return described, table, err
+}
+
+// ensureTable creates or upgrades the table, and gives its unclaimed rows to their streams.
+func ensureTable(ctx context.Context, client *rheo.Client, described storehook.JobClient, table *jobtable.Table) (*jobtable.Table, error) {
+	table, err := table.Ensure(ctx)
+	if err != nil {
+		return nil, err
+	}
+	advice, err := claimRows(ctx, client, described.Pool, table, false)
+	for _, text := range advice {
+		described.Logger.WarnContext(ctx, text)
+	}
+	return table, err
 }
 
 func (c *class) asRecorded() jobtable.Queue {
@@ -228,11 +230,16 @@ func (c *class) refreshStream(ctx context.Context) (*jobtable.Stream, error) {
 	return stream, nil
 }
 
-// removeDefaultOrdering lets the jobs of one key run in parallel, unless somebody has chosen an ordering.
-func removeDefaultOrdering(ctx context.Context, group *rheo.Group) error {
-	info, err := group.Info(ctx)
+// adoptGroup records the queue with its stream, and lets the jobs of one key run in parallel unless somebody has chosen
+// an ordering.
+func (c *class) adoptGroup(ctx context.Context) error {
+	if _, err := c.refreshStream(ctx); err != nil {
+		return err
+	}
+	ctx = store.AllowPending(ctx)
+	info, err := c.group.Info(ctx)
 	if err == nil && info.HasDefaultOrdering {
-		err = group.SetOrdering(ctx, rheo.OrderingNone)
+		err = c.group.SetOrdering(ctx, rheo.OrderingNone)
 	}
 	// A process that only inserts jobs may start before the group exists, or lack the rights. A worker then does this.
 	if errors.Is(err, rheo.ErrNotFound) || errors.Is(err, rheo.ErrRefused) {

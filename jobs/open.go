@@ -12,6 +12,7 @@ import (
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/store"
+	"github.com/rheo-go/rheo/store/settings"
 )
 
 const (
@@ -21,10 +22,11 @@ const (
 
 // Open returns the queue with the given name, and creates whatever it needs. Call it at startup in every process that
 // inserts or runs jobs; it is safe for many processes to do so at once. The transactor must be on the store's database,
-// which is PostgreSQL, MySQL, MariaDB or SQLite.
+// which is PostgreSQL, MySQL, MariaDB or SQLite. Open needs a free connection, so don't call it inside a transaction.
 //
 // The queue is a stream with that name and a MaxAge of seven days, and an unordered group named "workers". Open changes no
 // setting of a stream or group that exists, and if the stream already has its jobs in another group, Open uses that one.
+// If the queue has its jobs in another table than the options name, Open returns [rheo.ErrConflict].
 //
 // Beyond what it does for a table from [New], [Table.Run] then does the following:
 //
@@ -45,43 +47,120 @@ func open[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X
 			return nil, errkind.Invalidf("Options.Priorities", "has %q, must have only jobs.High, jobs.Normal and jobs.Low", priority)
 		}
 	}
-	described, err := rheohook.Jobs.DescribeClient(client, ctx)
+	described, table, err := locateTable(ctx, client, txs, options.tableName())
 	if err != nil {
 		return nil, err
 	}
-	if _, err := jobtable.OpenNamed(described.Pool, options.tableName()); err != nil { // before anything is created
-		return nil, err
+	found, err := findQueue(ctx, described.Pool, name, table)
+	if err == nil && found.streams[name] == nil {
+		_, err = createStream(ctx, client, name, &rheo.StreamConfig{MaxAge: defaultMaxAge})
 	}
-	info, err := createStream(ctx, client, name, &rheo.StreamConfig{MaxAge: defaultMaxAge})
 	if err != nil {
 		return nil, err
 	}
-	groupName, err := chooseGroup(&info)
+	table, err = ensureTable(ctx, client, described, table)
 	if err != nil {
 		return nil, err
 	}
-	group := client.Stream(name).Group(groupName)
-	config, err := createGroup(ctx, group, &rheo.GroupConfig{Ordering: rheo.OrderingNone})
-	if err != nil {
-		return nil, err
-	}
-	c, err := openClass(ctx, group, txs, options.tableName())
-	if err != nil {
-		return nil, err
-	}
-	t := newTable(c, txs)
-	t.queue.isFromOpen = true
-	for _, priority := range []Priority{High, Low} {
-		class := c.newPriorityClass(priority)
-		class.isDeclared = slices.Contains(options.listPriorities(), priority)
-		t.queue.byPriority[priority] = class
-		if class.isDeclared {
-			if err := class.createClass(ctx, info.Config, config); err != nil {
-				return nil, err
-			}
+	if !found.isRecorded || found.streams[name] == nil {
+		// The record comes after the table, so that a queue isn't tied to a table that can't be created. If processes
+		// name different tables, the first record wins.
+		err = described.Pool.RecordFirstQueue(ctx, name, jobtable.Queue{Name: table.Name, Group: found.group})
+		if err == nil || errors.Is(err, rheo.ErrRefused) { // as in refreshStream
+			found, err = findQueue(ctx, described.Pool, name, table)
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
+	own := newClass(described, client.Stream(name).Group(found.group))
+	own.table = table
+	t := newTable(own, txs)
+	t.queue.isFromOpen = true
+	for _, priority := range []Priority{High, Low} {
+		class := own.newPriorityClass(priority)
+		class.isDeclared = slices.Contains(options.listPriorities(), priority)
+		t.queue.byPriority[priority] = class
+	}
+	if err := t.queue.setUpClasses(ctx, found.streams); err != nil {
+		return nil, err
+	}
 	return t, nil
+}
+
+// foundQueue is what the store has of a queue.
+type foundQueue struct {
+	streams    map[string]*jobtable.Stream // those that exist, by name
+	group      string
+	isRecorded bool // one of the streams records the table for the group
+}
+
+// findQueue refuses a table if the queue records only others, because its workers would never see what is inserted or
+// cancelled there.
+func findQueue(ctx context.Context, pool jobtable.Pool, name string, table *jobtable.Table) (found foundQueue, err error) {
+	names := listStreamNames(name)
+	found.streams, err = pool.FindStreams(ctx, names...)
+	if err != nil {
+		return found, err
+	}
+	var records []jobtable.Queue
+	for _, each := range names {
+		if stream := found.streams[each]; stream != nil && (each == name || stream.ClassOf() == name) {
+			records = append(records, stream.Queues...)
+		}
+	}
+	found.group, err = chooseGroup(name, records)
+	records = slices.DeleteFunc(records, func(q jobtable.Queue) bool { return q.Group != found.group })
+	found.isRecorded = slices.ContainsFunc(records, func(q jobtable.Queue) bool { return table.IsRecordedAs(ctx, q.Name) })
+	if err != nil || found.isRecorded || len(records) == 0 {
+		return found, err
+	}
+	return found, fmt.Errorf("%w: the queue has its jobs in the table %s, not in %s; set Options.Table to %[2]q, or if you mean to "+
+		"change the queue's table, first call jobs.New once with the new table and the group %[4]q",
+		rheo.ErrConflict, records[len(records)-1].Name, table.Name, found.group)
+}
+
+func listStreamNames(queue string) []string {
+	return []string{queue, jobtable.NameClass(queue, jobtable.High), jobtable.NameClass(queue, jobtable.Low)}
+}
+
+// setUpClasses creates what the declared classes lack. If that is nothing, it takes one statement.
+func (q *queue) setUpClasses(ctx context.Context, streams map[string]*jobtable.Stream) error {
+	own := q.byPriority[Normal]
+	groups, err := jobtable.ReadGroups(ctx, own.client.Pool, own.group.Name(), listStreamNames(own.stream.Name()))
+	if err != nil {
+		return err
+	}
+	for _, priority := range []Priority{Normal, High, Low} { // the others copy the settings of the first
+		c := q.byPriority[priority]
+		stream := streams[c.stream.Name()]
+		switch {
+		case !c.isDeclared:
+		case c.isSetUp(stream, groups):
+			c.known.Store(stream)
+			rheohook.Jobs.WantAll(c.group)
+		case c == own:
+			err = c.createGroup(ctx, &rheo.GroupConfig{Ordering: rheo.OrderingNone})
+		default:
+			err = c.createLike(ctx, own)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isSetUp reports whether the stream records the class, and has its group with a chosen ordering.
+func (c *class) isSetUp(stream *jobtable.Stream, groups []jobtable.GroupRow) bool {
+	i := slices.IndexFunc(groups, func(g jobtable.GroupRow) bool { return g.Stream == c.stream.Name() })
+	if i < 0 || stream == nil || !stream.HasQueue(c.table.Name, c.group.Name()) || stream.ClassOf() != c.classOf {
+		return false
+	}
+	var info rheo.GroupInfo
+	group, err := settings.DecodeGroup(groups[i].Settings)
+	group.Describe(&info, time.Now())
+	return err == nil && !info.HasDefaultOrdering
 }
 
 // createStream describes the stream, and applies config only if it has to create it.
@@ -97,25 +176,24 @@ func createStream(ctx context.Context, client *rheo.Client, name string, config 
 	return stream.Info(store.AllowPending(ctx))
 }
 
-// createGroup is like createStream, and returns the group's settings.
-func createGroup(ctx context.Context, group *rheo.Group, config *rheo.GroupConfig) (rheo.GroupConfig, error) {
-	info, err := group.Info(store.AllowPending(ctx))
+// createGroup applies config only if it has to create the group.
+func (c *class) createGroup(ctx context.Context, config *rheo.GroupConfig) error {
+	_, err := c.group.Info(store.AllowPending(ctx))
 	if errors.Is(err, rheo.ErrNotFound) {
-		_, err = group.Stream().EnsureGroup(ctx, group.Name(), config)
-		return *config, err
+		_, err = c.stream.EnsureGroup(ctx, c.group.Name(), config)
 	}
-	rheohook.Jobs.WantAll(group)
-	if info.HasDefaultOrdering {
-		info.Config.Ordering = rheo.OrderingNone // as openClass will make it
+	if err != nil {
+		return err
 	}
-	return info.Config, err
+	rheohook.Jobs.WantAll(c.group)
+	return c.adoptGroup(ctx)
 }
 
 // chooseGroup keeps a program that moves from New to Open from getting a second group, which would run all jobs again.
-func chooseGroup(info *rheo.StreamInfo) (string, error) {
+func chooseGroup(queue string, records []jobtable.Queue) (string, error) {
 	var groups []string
-	for _, table := range info.JobTables {
-		if table.ClassOf != "" {
+	for _, table := range records {
+		if table.ClassOf != "" && table.ClassOf != queue {
 			return "", fmt.Errorf("%w: the stream holds one priority of the queue %q; open that queue instead", rheo.ErrInvalid, table.ClassOf)
 		}
 		groups = append(groups, table.Group)
@@ -134,10 +212,18 @@ func chooseGroup(info *rheo.StreamInfo) (string, error) {
 	return "", fmt.Errorf("%w: the stream has jobs in the groups %q; pass one of them to jobs.New", rheo.ErrConflict, groups)
 }
 
-// createClass gives a new class the settings of the queue's own stream and group.
-func (c *class) createClass(ctx context.Context, streamConfig rheo.StreamConfig, groupConfig rheo.GroupConfig) error {
-	streamConfig.Revision = 0
-	info, err := createStream(ctx, c.stream.Client(), c.stream.Name(), &streamConfig)
+// createLike gives a new class the settings of the queue's own stream and group.
+func (c *class) createLike(ctx context.Context, own *class) error {
+	stream, err := own.stream.Info(store.AllowPending(ctx))
+	if err != nil {
+		return err
+	}
+	group, err := own.group.Info(store.AllowPending(ctx))
+	if err != nil {
+		return err
+	}
+	stream.Config.Revision = 0
+	info, err := createStream(ctx, c.stream.Client(), c.stream.Name(), &stream.Config)
 	if err != nil {
 		return err
 	}
@@ -146,17 +232,14 @@ func (c *class) createClass(ctx context.Context, streamConfig rheo.StreamConfig,
 		return fmt.Errorf("%w: the stream %q is a queue of its own, so it can't hold a priority; choose another name for this queue",
 			rheo.ErrConflict, info.Name)
 	}
-	groupConfig.Revision = 0
-	groupConfig.Start = rheo.Beginning
-	groupConfig.Filter = rheo.Filter{} // a program that widens the queue's filter wouldn't widen the copy
-	if _, err := createGroup(ctx, c.group, &groupConfig); err != nil {
+	group.Config.Revision = 0
+	group.Config.Start = rheo.Beginning
+	group.Config.Filter = rheo.Filter{} // a program that widens the queue's filter wouldn't widen the copy
+	if group.HasDefaultOrdering {       // which this role may not change
+		group.Config.Ordering = rheo.OrderingNone
+	}
+	if err := c.createGroup(ctx, &group.Config); err != nil {
 		return err
 	}
-	if err := c.client.Pool.RecordQueue(ctx, c.stream.Name(), c.asRecorded()); err != nil { // refreshStream would ignore a refusal
-		return err
-	}
-	if _, err := c.refreshStream(ctx); err != nil {
-		return err
-	}
-	return removeDefaultOrdering(ctx, c.group)
+	return c.client.Pool.RecordQueue(ctx, c.stream.Name(), c.asRecorded()) // createGroup ignores a refusal
 }

@@ -24,6 +24,7 @@ func Schema(database string, options *Options) (string, error) {
 
 // UpgradeScript is like [Schema], but returns the script that upgrades a table from an earlier version of Rheo. You need
 // it only if neither [New] nor [Admin.Migrate] may alter tables. Afterwards, either of them gives the rows to their streams.
+// Run it with a short lock timeout, because a statement that is waiting for the table blocks all its readers.
 func UpgradeScript(database string, options *Options) (string, error) {
 	script, err := jobtable.UpgradeScript(jobtable.Dialect(database), options.tableName())
 	return script, wrapError("print the job table's upgrade", err)

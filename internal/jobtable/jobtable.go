@@ -46,6 +46,12 @@ type Conn interface {
 // transactions after a deadlock.
 type Pool interface {
 	Conn
+	// FindStreams returns those of the streams that exist, by name.
+	FindStreams(ctx context.Context, names ...string) (map[string]*Stream, error)
+	// RecordFirstQueue is like RecordQueue, but changes nothing if the stream records any queue.
+	RecordFirstQueue(ctx context.Context, stream string, queue Queue) error
+	// Alter changes a table as the store runs its migrations, which wait only briefly for locks. SQLite lacks it.
+	Alter(ctx context.Context, change Alteration) error
 	// Share passes the write to [WriteAll] together with those of other callers (group commit). The statement has its
 	// own timeout, so ctx needs none.
 	Share(ctx context.Context, w *Write) error
@@ -53,6 +59,13 @@ type Pool interface {
 	RunLocking(ctx context.Context, work func(context.Context, Tx) error) error
 	// RunTx is like RunLocking, but doesn't wait for its turn, because it does the application's own work.
 	RunTx(ctx context.Context, work func(context.Context, Tx) error) error
+}
+
+// Alteration is a change to a table that may be in use.
+type Alteration struct {
+	Table  string // quoted
+	Script string
+	Probe  string // a query that fails until some process has run the script
 }
 
 // Tx is an open transaction. It also implements rheo.Tx.
@@ -89,6 +102,7 @@ const (
 type Layout struct {
 	Dialect Dialect
 	Streams string // the quoted name of the table of streams
+	Groups  string // and that of the table of groups
 	Schema  string // on PostgreSQL, the schema that the store's options name
 }
 

@@ -1,6 +1,7 @@
 package jobtable
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -80,6 +81,14 @@ func (t *Table) probe(ctx context.Context, name string) error {
 	return err
 }
 
+// IsRecordedAs reports whether a stream's record means this table. If the recorded table is missing, only the names
+// without the schema count, because Locate can't tell where a table will be created again.
+func (t *Table) IsRecordedAs(ctx context.Context, recorded string) bool {
+	_, name := splitName(t.Name)
+	_, recordedName := splitName(recorded)
+	return t.Name == recorded || name == recordedName && errors.Is(Open(t.pool, recorded).probe(ctx, "probe"), ErrMissing)
+}
+
 // Upgrade brings an existing table up to date, and reports whether it had to. It looks first, because even a statement
 // with IF NOT EXISTS needs privileges and takes locks.
 func (t *Table) Upgrade(ctx context.Context) (wasOld bool, err error) {
@@ -87,36 +96,51 @@ func (t *Table) Upgrade(ctx context.Context) (wasOld bool, err error) {
 	if !IsRefusal(err) || errors.Is(err, ErrMissing) || t.probe(ctx, "probe_old") != nil {
 		return false, err
 	}
-	if err := t.runScript(ctx, scriptFiles[t.dialect].upgrade); err != nil {
-		return false, fmt.Errorf("cannot upgrade the job table %s: %w; run rheo migrate --job-table %[1]s as its owner, "+
+	script := render(t.names, scriptFiles[t.dialect].upgrade)
+	if t.dialect == SQLite { // where a waiting writer blocks no reader
+		err = t.runScript(ctx, script)
+	} else {
+		err = t.pool.Alter(ctx, Alteration{Table: t.names.Replace("{table}"), Script: script, Probe: t.newStatement("probe").Text})
+	}
+	if err := t.checkScript(ctx, err); err != nil {
+		return false, fmt.Errorf("cannot upgrade the job table %s: %w; run rheo migrate --job-table %[1]s as a user that may alter it, "+
 			"or add --print and apply the script", t.Name, err)
 	}
 	return true, nil
 }
 
-// Ensure creates the table or upgrades it.
-func (t *Table) Ensure(ctx context.Context) error {
+// Ensure creates the table or upgrades it. The table must have been located, and so is the result.
+func (t *Table) Ensure(ctx context.Context) (*Table, error) {
 	_, err := t.Upgrade(ctx)
 	isMissing := errors.Is(err, ErrMissing) // another process may be creating it
 	if !IsRefusal(err) || !isMissing && t.probe(ctx, "probe_old") == nil {
-		return err
+		return t, err
 	}
-	if err := t.runScript(ctx, scriptFiles[t.dialect].create); err != nil {
-		return fmt.Errorf("cannot use the table %s: %w; if it is missing, create it with the SQL from jobs.Schema and grant access to it; "+
+	err = t.runScript(ctx, render(t.names, scriptFiles[t.dialect].create))
+	if err := t.checkScript(ctx, err); err != nil {
+		return nil, fmt.Errorf("cannot use the table %s: %w; if it is missing, create it with the SQL from jobs.Schema and grant access to it; "+
 			"if it has other columns, choose another Options.Table, and see UPGRADING.md if it comes from a copy of jobs.go", t.Name, err)
+	}
+	return t.Locate(ctx, t.pool)
+}
+
+// checkScript succeeds if the table is up to date after a script, even if that is another process's work.
+func (t *Table) checkScript(ctx context.Context, scriptErr error) error {
+	if err := t.probe(ctx, "probe"); err != nil {
+		return cmp.Or(scriptErr, err)
 	}
 	return nil
 }
 
-// runScript succeeds if the table is up to date afterwards, even if that is another process's work. It never leaves a
-// table half done: PostgreSQL and SQLite run the script as one transaction, and on MySQL it has one statement per table.
-func (t *Table) runScript(ctx context.Context, parts []string) error {
+// runScript never leaves a table half done: PostgreSQL and SQLite run the script as one transaction, and on MySQL it has
+// one statement per table.
+func (t *Table) runScript(ctx context.Context, script string) error {
 	var statements []Statement
-	script := strings.TrimSpace(comment.ReplaceAllString(render(t.names, parts), ""))
+	script = strings.TrimSpace(comment.ReplaceAllString(script, ""))
 	for text := range strings.SplitSeq(strings.TrimSuffix(script, ";"), ";") {
 		statements = append(statements, Statement{Text: strings.TrimSpace(text)})
 	}
-	scriptErr := t.pool.RunTx(ctx, func(ctx context.Context, tx Tx) error {
+	return t.pool.RunTx(ctx, func(ctx context.Context, tx Tx) error {
 		if t.dialect == Postgres {
 			isDone, err := t.awaitTurn(ctx, tx)
 			if isDone || err != nil {
@@ -125,11 +149,6 @@ func (t *Table) runScript(ctx context.Context, parts []string) error {
 		}
 		return tx.Run(ctx, Writing, statements...)
 	})
-	err := t.probe(ctx, "probe")
-	if err != nil && scriptErr != nil {
-		return scriptErr
-	}
-	return err
 }
 
 // awaitTurn waits for other processes' scripts on PostgreSQL, and reports whether one has brought the table up to date.

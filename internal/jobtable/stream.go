@@ -4,6 +4,7 @@ import "context"
 
 // StreamRow is a row of the store's table of streams.
 type StreamRow struct {
+	Name          string
 	ID, CreatedAt int64
 	Partitions    int // 0 if only the settings have the number
 	Settings      string
@@ -16,20 +17,37 @@ func openStreams(conn Conn) *Table {
 	return &Table{dialect: layout.Dialect, names: newNames(layout, "", "")}
 }
 
-// ReadStream reads a stream's row without locking it.
+// ReadStream is [ReadStreams] for one stream.
 func ReadStream(ctx context.Context, conn Conn, name string) (row StreamRow, isFound bool, err error) {
-	var found []StreamRow
-	scan := func(rows Rows, r *StreamRow) error { return rows.Scan(&r.ID, &r.CreatedAt, &r.Partitions, &r.Settings) }
-	err = conn.Run(ctx, Reading, readInto(openStreams(conn).newStatement("find_stream", name), &found, scan))
+	found, err := ReadStreams(ctx, conn, name)
 	if err != nil || len(found) == 0 {
 		return StreamRow{}, false, err
 	}
-	row = found[0]
-	row.Key = row.ID
-	if conn.Layout().Dialect == SQLite { // which gives a deleted stream's ID to the next one
-		row.Key = row.CreatedAt
+	return found[0], true, nil
+}
+
+// ReadStreams reads the rows of up to ListSize streams without locking them.
+func ReadStreams(ctx context.Context, conn Conn, names ...string) (found []StreamRow, err error) {
+	scan := func(rows Rows, r *StreamRow) error {
+		err := rows.Scan(&r.Name, &r.ID, &r.CreatedAt, &r.Partitions, &r.Settings)
+		r.Key = r.ID
+		if conn.Layout().Dialect == SQLite { // which gives a deleted stream's ID to the next one
+			r.Key = r.CreatedAt
+		}
+		return err
 	}
-	return row, true, nil
+	err = conn.Run(ctx, Reading, readInto(openStreams(conn).newStatement("find_streams", appendList(nil, names)...), &found, scan))
+	return found, err
+}
+
+// GroupRow is a row of the store's table of groups.
+type GroupRow struct{ Stream, Settings string }
+
+// ReadGroups reads the groups of one name in several streams. Unlike rheo.Group.Info, it doesn't count their events.
+func ReadGroups(ctx context.Context, conn Conn, group string, streams []string) (found []GroupRow, err error) {
+	scan := func(rows Rows, r *GroupRow) error { return rows.Scan(&r.Stream, &r.Settings) }
+	err = conn.Run(ctx, Reading, readInto(openStreams(conn).newStatement("find_groups", appendList([]any{group}, streams)...), &found, scan))
+	return found, err
 }
 
 // SwapSettings replaces a stream's settings, unless they have changed since the row was read.

@@ -91,7 +91,7 @@ func newNames(layout Layout, schema, table string) *strings.Replacer {
 	}
 	return strings.NewReplacer(
 		"{table}", prefix+quote(table), "{keys}", prefix+quote(table+"_keys"), "{schema}", prefix, "{name}", table,
-		"{streams}", layout.Streams, "{j.}", owner, "{for update}", forUpdate,
+		"{streams}", layout.Streams, "{groups}", layout.Groups, "{j.}", owner, "{for update}", forUpdate,
 	)
 }
 

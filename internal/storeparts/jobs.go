@@ -30,6 +30,8 @@ type (
 	JobAccess = jobtable.Access
 	// JobStatement is SQL with its arguments.
 	JobStatement = jobtable.Statement
+	// JobAlteration is a change to a job table that may be in use.
+	JobAlteration = jobtable.Alteration
 	// JobSecret is an argument that must not appear in the SQL.
 	JobSecret = jobtable.Private
 )
@@ -49,6 +51,9 @@ type RunJobsFunc func(ctx context.Context, access JobAccess, statements ...JobSt
 
 // RunJobTxFunc calls work in a transaction of the store's own, and may call it again after a deadlock.
 type RunJobTxFunc func(ctx context.Context, work func(context.Context, JobTx) error) error
+
+// AlterJobsFunc implements [jobtable.Pool.Alter].
+type AlterJobsFunc func(ctx context.Context, change JobAlteration) error
 
 // jobConn implements [jobtable.Conn].
 type jobConn struct {
@@ -76,33 +81,75 @@ func (c *jobConn) readStream(ctx context.Context, name string) (jobtable.StreamR
 }
 
 func (c *jobConn) FindStream(ctx context.Context, name string) (*jobtable.Stream, error) {
-	row, config, err := c.readStream(ctx, name)
+	streams, err := c.FindStreams(ctx, name)
+	if err != nil || streams[name] == nil {
+		return nil, cmp.Or(err, ErrNoStream)
+	}
+	return streams[name], nil
+}
+
+// FindStreams needs one statement, unless it is asked for a priority's stream without that of its queue.
+func (c *jobConn) FindStreams(ctx context.Context, names ...string) (map[string]*jobtable.Stream, error) {
+	streams, err := c.readStreams(ctx, names...)
 	if err != nil {
 		return nil, err
 	}
+	for _, stream := range streams {
+		queue := stream.ClassOf()
+		found := streams
+		if queue != "" && streams[queue] == nil {
+			found, err = c.readStreams(ctx, queue)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if own := found[queue]; own != nil {
+			stream.QueueID = own.ID
+		}
+	}
+	return streams, nil
+}
+
+func (c *jobConn) readStreams(ctx context.Context, names ...string) (map[string]*jobtable.Stream, error) {
+	rows, err := jobtable.ReadStreams(ctx, c, names...)
+	if err != nil {
+		return nil, err
+	}
+	streams := make(map[string]*jobtable.Stream)
+	for _, row := range rows {
+		config, err := settings.DecodeStream(row.Settings)
+		if err != nil {
+			return nil, err
+		}
+		streams[row.Name] = &jobtable.Stream{
+			Name: row.Name, ID: Identity(time.UnixMicro(row.CreatedAt), row.ID), Key: row.Key, CreatedAt: row.CreatedAt,
+			Partitions: cmp.Or(row.Partitions, config.Partitions), Queues: listQueues(&config),
+		}
+	}
+	return streams, nil
+}
+
+func listQueues(config *settings.Stream) (queues []jobtable.Queue) {
 	var info rheo.StreamInfo
 	config.Describe(&info)
-	stream := &jobtable.Stream{
-		Name: name, ID: Identity(time.UnixMicro(row.CreatedAt), row.ID), Key: row.Key, CreatedAt: row.CreatedAt,
-		Partitions: cmp.Or(row.Partitions, config.Partitions),
-	}
 	for _, table := range info.JobTables {
-		stream.Queues = append(stream.Queues, jobtable.Queue(table))
+		queues = append(queues, jobtable.Queue(table))
 	}
-	if stream.ClassOf() == "" {
-		return stream, nil
-	}
-	own, isFound, err := jobtable.ReadStream(ctx, c, stream.ClassOf())
-	if isFound {
-		stream.QueueID = Identity(time.UnixMicro(own.CreatedAt), own.ID)
-	}
-	return stream, err
+	return queues
 }
 
 func (c *jobConn) RecordQueue(ctx context.Context, stream string, queue jobtable.Queue) error {
+	return c.recordQueue(ctx, stream, queue, false)
+}
+
+func (c *jobConn) RecordFirstQueue(ctx context.Context, stream string, queue jobtable.Queue) error {
+	return c.recordQueue(ctx, stream, queue, true)
+}
+
+func (c *jobConn) recordQueue(ctx context.Context, stream string, queue jobtable.Queue, onlyIfFirst bool) error {
 	for {
 		row, config, err := c.readStream(ctx, stream)
-		if err != nil {
+		if err != nil || onlyIfFirst && len(listQueues(&config)) > 0 {
 			return err
 		}
 		edited, err := config.AddJobTable(rheo.JobTable(queue))
@@ -122,6 +169,7 @@ func (c *jobConn) RecordQueue(ctx context.Context, stream string, queue jobtable
 type jobPool struct {
 	jobConn
 	runTx RunJobTxFunc
+	alter AlterJobsFunc // nil on SQLite
 	// A worker waits for its job's start but not for the save, so the two don't share a batch.
 	starts, saves Combiner[*jobtable.Write]
 	// Statements that never wait for a lock have their own slots, so that they don't queue behind those that do.
@@ -130,8 +178,8 @@ type jobPool struct {
 
 // NewJobPool returns a store's pool for job tables. Apart from inserts, which the application asks for, it uses at most
 // twelve connections, however many workers and tables there are.
-func NewJobPool(life *Lifetime, layout JobLayout, run RunJobsFunc, runTx RunJobTxFunc) JobPool {
-	p := &jobPool{runTx: runTx, quick: make(slots, 4), locking: make(slots, 8)}
+func NewJobPool(life *Lifetime, layout JobLayout, run RunJobsFunc, runTx RunJobTxFunc, alter AlterJobsFunc) JobPool {
+	p := &jobPool{runTx: runTx, alter: alter, quick: make(slots, 4), locking: make(slots, 8)}
 	p.layout = layout
 	p.run = func(ctx context.Context, access JobAccess, statements ...JobStatement) error {
 		if p.hasOwnWriter() && access != ReadingJobs {
@@ -175,6 +223,8 @@ func (p *jobPool) RunLocking(ctx context.Context, work func(context.Context, Job
 func (p *jobPool) RunTx(ctx context.Context, work func(context.Context, JobTx) error) error {
 	return p.runTx(ctx, work)
 }
+
+func (p *jobPool) Alter(ctx context.Context, change JobAlteration) error { return p.alter(ctx, change) }
 
 // slots is a semaphore.
 type slots chan struct{}

@@ -22,7 +22,19 @@ func (t *txStore) JobTx() storeparts.JobTx {
 }
 
 func (m *mysqlStore) describeForJobs() storeparts.JobLayout {
-	return storeparts.JobLayout{Dialect: storeparts.MySQL, Streams: "`" + m.options.Prefix + "streams`"}
+	prefix := m.options.Prefix
+	return storeparts.JobLayout{Dialect: storeparts.MySQL, Streams: "`" + prefix + "streams`", Groups: "`" + prefix + "groups`"}
+}
+
+// alterJobTable runs the script like a migration, unless another process has run it.
+func (m *mysqlStore) alterJobTable(ctx context.Context, change storeparts.JobAlteration) error {
+	return m.changeSchema(ctx, func(ctx context.Context) (scripts []string, err error) {
+		err = m.runJobStatements(ctx, storeparts.ReadingJobs, storeparts.JobStatement{Text: change.Probe})
+		if errorCode(err) == codeNoColumn {
+			return []string{change.Script}, nil
+		}
+		return nil, err
+	})
 }
 
 func (m *mysqlStore) runJobStatements(ctx context.Context, access storeparts.JobAccess, statements ...storeparts.JobStatement) error {

@@ -165,7 +165,7 @@ func New(db *sql.DB, options *Options) *Store {
 	m.settings = storeparts.SettingsCheck{Find: m.findBadSettings, HasStreams: m.hasStreams, Logger: m.options.Logger}
 	m.clock.Override = m.options.Clock
 	m.statements = loadStatements(m.options.Prefix)
-	m.jobs = storeparts.NewJobPool(&m.life, m.describeForJobs(), m.runJobStatements, m.runJobTx)
+	m.jobs = storeparts.NewJobPool(&m.life, m.describeForJobs(), m.runJobStatements, m.runJobTx, m.alterJobTable)
 	m.spare.calls = make(chan func(*session) error)
 	m.err = checkPrefix(m.options.Prefix)
 	if db == nil {

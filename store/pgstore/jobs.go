@@ -28,7 +28,20 @@ func (t *txStore) JobTx() storeparts.JobTx {
 }
 
 func (p *pgStore) describeForJobs() storeparts.JobLayout {
-	return storeparts.JobLayout{Dialect: storeparts.Postgres, Streams: p.names.quoteName("streams"), Schema: p.names.schema}
+	n := p.names
+	return storeparts.JobLayout{Dialect: storeparts.Postgres, Streams: n.quoteName("streams"), Groups: n.quoteName("groups"), Schema: n.schema}
+}
+
+// alterJobTable runs the script like a migration, unless another process has run it.
+func (p *pgStore) alterJobTable(ctx context.Context, change storeparts.JobAlteration) error {
+	tables := []string{change.Table}
+	return p.changeSchema(ctx, tables, func(ctx context.Context, tx pgx.Tx) (steps []string, err error) {
+		probeErr := pgx.BeginFunc(ctx, tx, func(pgx.Tx) error { return tx.Conn().PgConn().Exec(ctx, change.Probe).Close() })
+		if !hasCode(probeErr, codeNoColumn) {
+			return nil, probeErr
+		}
+		return []string{formatLocks(tables, []string{"LOCK TABLE " + change.Table}) + change.Script}, nil
+	})
 }
 
 func (p *pgStore) runJobStatements(ctx context.Context, access storeparts.JobAccess, statements ...storeparts.JobStatement) error {

@@ -233,7 +233,7 @@ func newStore(p *pgStore, options *Options) *Store {
 		p.fetchConn.connSource = p.pool.connSource
 		p.fetchPool.connSource = &p.fetchConn
 	}
-	p.jobs = storeparts.NewJobPool(&p.life, p.describeForJobs(), p.runJobStatements, p.runJobTx)
+	p.jobs = storeparts.NewJobPool(&p.life, p.describeForJobs(), p.runJobStatements, p.runJobTx, p.alterJobTable)
 	return &Store{backend: p, store: p}
 }
 

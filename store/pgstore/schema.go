@@ -151,7 +151,7 @@ func (p *pgStore) ensureSchema(ctx context.Context) (hasMigrated bool, err error
 		return false, err
 	}
 	for _, plans := range p.planMigrations(state) {
-		if err := p.changeSchema(ctx, plans...); err != nil {
+		if err := p.changeSchema(ctx, p.names.quoteRelations(), plans...); err != nil {
 			return hasMigrated, err
 		}
 		hasMigrated = true

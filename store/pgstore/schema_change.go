@@ -33,11 +33,12 @@ const (
 type schemaPlan func(ctx context.Context, tx pgx.Tx) (steps []string, err error)
 
 // changeSchema runs each plan in its own transaction. If a plan can't get its locks, it starts over with the first.
-func (p *pgStore) changeSchema(ctx context.Context, plans ...schemaPlan) error {
+// The relations are the quoted names of the tables and views that the plans may lock.
+func (p *pgStore) changeSchema(ctx context.Context, relations []string, plans ...schemaPlan) error {
 	for remaining := plans; len(remaining) > 0; {
 		var isDone bool
 		err := p.withSchemaLock(ctx, func(tx pgx.Tx) (err error) {
-			isDone, err = p.attemptPlan(ctx, tx, remaining[0])
+			isDone, err = p.attemptPlan(ctx, tx, relations, remaining[0])
 			return err
 		})
 		switch {
@@ -54,7 +55,7 @@ func (p *pgStore) changeSchema(ctx context.Context, plans ...schemaPlan) error {
 
 // attemptPlan runs a plan's steps. If they can't get their locks, it waits until another attempt is worthwhile and
 // returns false.
-func (p *pgStore) attemptPlan(ctx context.Context, tx pgx.Tx, plan schemaPlan) (isDone bool, err error) {
+func (p *pgStore) attemptPlan(ctx context.Context, tx pgx.Tx, relations []string, plan schemaPlan) (isDone bool, err error) {
 	steps, err := plan(ctx, tx)
 	if err != nil || len(steps) == 0 {
 		return err == nil, err
@@ -62,7 +63,7 @@ func (p *pgStore) attemptPlan(ctx context.Context, tx pgx.Tx, plan schemaPlan) (
 	if _, err := tx.Exec(ctx, p.sql("schema_change_begin"), p.names.quoteName("streams")); err != nil {
 		return false, err
 	}
-	holders, err := p.readLockHolders(ctx, tx)
+	holders, err := p.readLockHolders(ctx, tx, relations)
 	if err != nil {
 		return false, err
 	}
@@ -70,7 +71,7 @@ func (p *pgStore) attemptPlan(ctx context.Context, tx pgx.Tx, plan schemaPlan) (
 	if !hasCode(err, codeLockNotAvailable, codeDeadlock) {
 		return err == nil, err
 	}
-	return false, p.waitForLockHolders(ctx, tx, holders)
+	return false, p.waitForLockHolders(ctx, tx, relations, holders)
 }
 
 func runSteps(ctx context.Context, tx pgx.Tx, steps []string) error {
@@ -141,8 +142,8 @@ type lockHolder struct {
 
 // waitForLockHolders logs the transactions that held their locks throughout a failed attempt, and waits until one of
 // them has ended. It waits at least a second, so that the application's transactions can catch up.
-func (p *pgStore) waitForLockHolders(ctx context.Context, tx pgx.Tx, beforeAttempt []lockHolder) error {
-	holders, err := p.selectLastingHolders(ctx, tx, beforeAttempt)
+func (p *pgStore) waitForLockHolders(ctx context.Context, tx pgx.Tx, relations []string, beforeAttempt []lockHolder) error {
+	holders, err := p.selectLastingHolders(ctx, tx, relations, beforeAttempt)
 	if err != nil {
 		return err
 	}
@@ -152,7 +153,7 @@ func (p *pgStore) waitForLockHolders(ctx context.Context, tx pgx.Tx, beforeAttem
 		var left []lockHolder
 		err := timing.Sleep(ctx, time.Second)
 		if err == nil {
-			left, err = p.selectLastingHolders(ctx, tx, holders)
+			left, err = p.selectLastingHolders(ctx, tx, relations, holders)
 		}
 		if ctx.Err() != nil {
 			return fmt.Errorf("%w: %s: %w", errTablesBusy, waitsFor, ctx.Err())
@@ -164,22 +165,29 @@ func (p *pgStore) waitForLockHolders(ctx context.Context, tx pgx.Tx, beforeAttem
 	return nil
 }
 
-func (p *pgStore) selectLastingHolders(ctx context.Context, tx pgx.Tx, holders []lockHolder) ([]lockHolder, error) {
-	present, err := p.readLockHolders(ctx, tx)
+func (p *pgStore) selectLastingHolders(ctx context.Context, tx pgx.Tx, relations []string, holders []lockHolder) ([]lockHolder, error) {
+	present, err := p.readLockHolders(ctx, tx, relations)
 	return slices.DeleteFunc(present, func(h lockHolder) bool {
 		return !slices.ContainsFunc(holders, func(earlier lockHolder) bool { return earlier.ID == h.ID })
 	}), err
 }
 
-func (p *pgStore) readLockHolders(ctx context.Context, tx pgx.Tx) ([]lockHolder, error) {
+func (p *pgStore) readLockHolders(ctx context.Context, tx pgx.Tx, relations []string) ([]lockHolder, error) {
 	// PostgreSQL caches pg_stat_activity for the rest of a transaction.
 	if _, err := tx.Exec(ctx, "SELECT pg_stat_clear_snapshot()"); err != nil {
 		return nil, err
 	}
-	relations := p.names.addPrefix(slices.Concat(tableNames(), viewNames()))
 	// If the query fails, CollectRows returns the error.
-	rows, _ := tx.Query(ctx, p.sql("schema_lock_holders"), p.names.quoteName("streams"), relations)
+	rows, _ := tx.Query(ctx, p.sql("schema_lock_holders"), relations)
 	return pgx.CollectRows(rows, pgx.RowToStructByPos[lockHolder])
+}
+
+// quoteRelations returns the quoted names of the store's own tables and views.
+func (n names) quoteRelations() (quoted []string) {
+	for _, name := range slices.Concat(tableNames(), viewNames()) {
+		quoted = append(quoted, n.quoteName(name))
+	}
+	return quoted
 }
 
 func describeHolders(holders []lockHolder) string {

@@ -151,7 +151,7 @@ func (p *pgStore) repairSchema(ctx context.Context) error {
 // would restore outdated definitions if a newer program has migrated in the meantime.
 func (p *pgStore) repairDefect(ctx context.Context, d defect) (isRepaired bool, err error) {
 	isSame := func(other defect) bool { return other.Text == d.Text }
-	err = p.changeSchema(ctx, func(ctx context.Context, tx pgx.Tx) ([]string, error) {
+	err = p.changeSchema(ctx, p.names.quoteRelations(), func(ctx context.Context, tx pgx.Tx) ([]string, error) {
 		if _, err := p.querySchemaState(ctx, tx); err != nil {
 			return nil, err
 		}

@@ -26,7 +26,8 @@ func (s *sqliteStore) describeForJobs() storeparts.JobLayout {
 	if s.pool != nil {
 		return s.pool.jobs.Layout()
 	}
-	return storeparts.JobLayout{Dialect: storeparts.SQLite, Streams: addPrefix(s.options.Prefix, "{streams}")}
+	prefix := s.options.Prefix
+	return storeparts.JobLayout{Dialect: storeparts.SQLite, Streams: addPrefix(prefix, "{streams}"), Groups: addPrefix(prefix, "{groups}")}
 }
 
 func (s *sqliteStore) runJobStatements(ctx context.Context, access storeparts.JobAccess, statements ...storeparts.JobStatement) error {

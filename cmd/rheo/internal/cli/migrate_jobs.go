@@ -47,7 +47,18 @@ func (a *app) printJobUpgrades(kind storeKind, r request, names []string) error 
 		if err != nil {
 			return usagef("--job-table: %s", a.describeError(err))
 		}
-		parts = append(parts, keepWhole(strings.TrimSpace(script)))
+		parts = append(parts, keepWhole(limitLockWait(kind.jobDatabase, strings.TrimSpace(script))))
 	}
 	return a.printScript(r, strings.Join(parts, "\n\n"))
+}
+
+// limitLockWait gives a script the lock timeout that the store's own printed migrations have.
+func limitLockWait(database, script string) string {
+	switch database {
+	case "postgres":
+		return fmt.Sprintf(upgradeStatement, "", script)
+	case "mysql":
+		return mysqlLimitLockWait + script + "\n" + strings.TrimSuffix(mysqlResetLockWait, "\n")
+	}
+	return script
 }

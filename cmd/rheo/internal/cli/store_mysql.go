@@ -108,20 +108,22 @@ func parseMySQLURL(r request) (*mysql.Config, *mysqlstore.Options, error) {
 	return config, options, nil
 }
 
+// A statement that is waiting for a table blocks all later ones, so these surround every printed change.
+const (
+	mysqlLimitLockWait = "SET SESSION lock_wait_timeout = 1;\n\n"
+	mysqlResetLockWait = "\nSET SESSION lock_wait_timeout = DEFAULT;\n"
+)
+
 func printMySQLSchema(r request) (string, error) {
 	_, options, err := parseMySQLURL(r)
 	if err != nil {
 		return "", err
 	}
-	const (
-		limit = "SET SESSION lock_wait_timeout = 1;\n\n"
-		reset = "\nSET SESSION lock_wait_timeout = DEFAULT;\n"
-	)
 	scripts := mysqlstore.Migrations(options)
 	if r.wantsBaseline {
 		scripts = mysqlstore.Baseline(options)
 	}
-	script, err := joinMigrations(surroundMigrations(limit, scripts, reset))
+	script, err := joinMigrations(surroundMigrations(mysqlLimitLockWait, scripts, mysqlResetLockWait))
 	return omitReplacedViews(script), err
 }
 

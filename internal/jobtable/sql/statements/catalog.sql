@@ -10,18 +10,21 @@ SELECT j.stream_id, j.batch_id, k.job_id FROM {table} j, {keys} k WHERE 1 = 0
 SELECT job_key, consumer_group, cancel_requested, event_sequence FROM {table} WHERE 1 = 0
 
 -- name: lock_schema
--- Makes processes that create or upgrade tables on PostgreSQL take turns. The number spells "rheojobs".
+-- Makes processes that create tables on PostgreSQL take turns. The number spells "rheojobs".
 SELECT pg_advisory_xact_lock(8243950659837321843)
 
--- name: find_stream_postgres
--- Returns the row's ID, its creation time, its number of partitions unless that is in the settings, and the settings.
-SELECT id, (extract(epoch FROM created_at) * 1000000)::bigint, partitions, config::text FROM {streams} WHERE name = $1
+-- name: find_streams_postgres
+-- Returns the columns of a StreamRow.
+SELECT name, id, (extract(epoch FROM created_at) * 1000000)::bigint, partitions, config::text FROM {streams} WHERE name IN ({list})
 
--- name: find_stream_mysql
-SELECT id, created_at, 0, config FROM {streams} WHERE name = $1
+-- name: find_streams_mysql
+SELECT name, id, created_at, 0, config FROM {streams} WHERE name IN ({list})
 
--- name: find_stream_sqlite
-SELECT id, created_at, partitions, config FROM {streams} WHERE name = $1
+-- name: find_streams_sqlite
+SELECT name, id, created_at, partitions, config FROM {streams} WHERE name IN ({list})
+
+-- name: find_groups
+SELECT s.name, g.config FROM {streams} s JOIN {groups} g ON g.stream_id = s.id WHERE g.name = $1 AND s.name IN ({list})
 
 -- name: swap_settings
 UPDATE {streams} SET config = $3 WHERE id = $1 AND config = $2

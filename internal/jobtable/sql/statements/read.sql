@@ -2,7 +2,7 @@
 -- the general statement there. statements.go fills in the placeholders:
 --
 --   {table}, {keys}   the quoted names of the tables; only MySQL has the second
---   {streams}         the store's table of streams
+--   {streams}         the store's table of streams; {groups} is that of its groups
 --   {use INDEX}       on MySQL, a hint that keeps the server from scanning and locking another index
 --   {for update}      the locking clause, which SQLite lacks
 --   {list}            all parameters after the numbered ones
