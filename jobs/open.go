@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/errkind"
@@ -41,6 +43,9 @@ func Open[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X
 func open[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X], name string, options *Options) (*Table[X], error) {
 	if client == nil || txs == nil {
 		return nil, fmt.Errorf("%w: Open needs a client and a transactor, but one of them is nil", rheo.ErrInvalid)
+	}
+	if !utf8.ValidString(name) || strings.ContainsRune(name, 0) { // PostgreSQL can't even look for such a name
+		return nil, errkind.Invalidf("stream name", "must be printable characters")
 	}
 	for _, priority := range options.listPriorities() {
 		if !slices.Contains(priorities, priority) {

@@ -117,6 +117,8 @@ type Statement struct {
 	Read func(Rows) error
 	// Changed, if set, receives the number of rows that a statement without Read has changed.
 	Changed *int64
+	// IsLookup marks a query whose plan and isolation level don't matter, so that it needs no transaction around it.
+	IsLookup bool
 }
 
 // Private is a text that an erasure must be able to remove, so it must not appear in the SQL.

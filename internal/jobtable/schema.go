@@ -59,9 +59,9 @@ func (t *Table) Locate(ctx context.Context, conn Conn) (*Table, error) {
 	switch {
 	case t.dialect == Postgres:
 		short := Open(t.pool, table)
-		found, err = readValues[string](ctx, t, conn, "locate", t.names.Replace("{table}"), t.pool.Layout().Streams, short.names.Replace("{table}"))
+		found, err = t.lookUp(ctx, conn, "locate", t.names.Replace("{table}"), t.pool.Layout().Streams, short.names.Replace("{table}"))
 	case schema != "":
-		found, err = readValues[string](ctx, t, conn, "locate", schema)
+		found, err = t.lookUp(ctx, conn, "locate", schema)
 	}
 	if err != nil || len(found) == 0 {
 		return t, err
@@ -76,8 +76,15 @@ func joinName(schema, table string) string {
 	return schema + "." + table
 }
 
+func (t *Table) lookUp(ctx context.Context, conn Conn, name string, args ...any) (found []string, err error) {
+	statement := t.newStatement(name, args...)
+	statement.IsLookup = true
+	err = t.run(ctx, conn, Reading, readInto(statement, &found, scanValue[string]))
+	return found, err
+}
+
 func (t *Table) probe(ctx context.Context, name string) error {
-	_, err := t.hasAny(ctx, name)
+	_, err := t.lookUp(ctx, t.pool, name)
 	return err
 }
 

@@ -46,7 +46,9 @@ type GroupRow struct{ Stream, Settings string }
 // ReadGroups reads the groups of one name in several streams. Unlike rheo.Group.Info, it doesn't count their events.
 func ReadGroups(ctx context.Context, conn Conn, group string, streams []string) (found []GroupRow, err error) {
 	scan := func(rows Rows, r *GroupRow) error { return rows.Scan(&r.Stream, &r.Settings) }
-	err = conn.Run(ctx, Reading, readInto(openStreams(conn).newStatement("find_groups", appendList([]any{group}, streams)...), &found, scan))
+	statement := openStreams(conn).newStatement("find_groups", appendList([]any{group}, streams)...)
+	statement.IsLookup = true
+	err = conn.Run(ctx, Reading, readInto(statement, &found, scan))
 	return found, err
 }
 

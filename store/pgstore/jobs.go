@@ -48,25 +48,35 @@ func (p *pgStore) runJobStatements(ctx context.Context, access storeparts.JobAcc
 	if err := p.begin(ctx); err != nil {
 		return err
 	}
+	if len(statements) == 1 && statements[0].IsLookup {
+		return p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
+			err = sendOn(conn, &again)(ctx, func(batch *pgx.Batch) { queueJobStatements(batch, statements) })
+			return again, err
+		})
+	}
 	does := writing
 	if access == storeparts.ReadingJobs {
 		does = reading
 	}
 	return p.pool.roundTrip(ctx, does, func(batch *pgx.Batch) {
 		p.queueSettings(batch, txSettings{})
-		for _, s := range statements {
-			queued := batch.Queue(s.Text, s.Args...)
-			switch {
-			case s.Read != nil:
-				queued.Query(func(rows pgx.Rows) error { return s.Read(rows) })
-			case s.Changed != nil:
-				queued.Exec(func(tag pgconn.CommandTag) error {
-					*s.Changed = tag.RowsAffected()
-					return nil
-				})
-			}
-		}
+		queueJobStatements(batch, statements)
 	})
+}
+
+func queueJobStatements(batch *pgx.Batch, statements []storeparts.JobStatement) {
+	for _, s := range statements {
+		queued := batch.Queue(s.Text, s.Args...)
+		switch {
+		case s.Read != nil:
+			queued.Query(func(rows pgx.Rows) error { return s.Read(rows) })
+		case s.Changed != nil:
+			queued.Exec(func(tag pgconn.CommandTag) error {
+				*s.Changed = tag.RowsAffected()
+				return nil
+			})
+		}
+	}
 }
 
 func (p *pgStore) runJobTx(ctx context.Context, work func(context.Context, storeparts.JobTx) error) error {

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -136,25 +137,17 @@ func TestOpenAndNewLeaveABacklogAlone(t *testing.T) {
 		must(b.t, err)
 		group, err := stream.EnsureGroup(ctx, "workers", nil)
 		must(b.t, err)
-		const backlog = 5
-		b.close() // it could move the events
-		inserter := newStore(b.url, db)
-		must(b.t, txs.Run(ctx, func(tx *sql.Tx) error {
-			defer func() { must(b.t, inserter.Close()) }()
-			for range backlog {
-				if err := rheo.New(inserter, nil).Stream("mail").AppendTx(ctx, txs.Tx(tx), Export.New("", "")); err != nil {
-					return err
-				}
-			}
-			return nil
-		}))
+		backlog := slices.Repeat([]rheo.Event{Export.New("", "")}, 3000)
+		must(b.t, txs.Run(ctx, func(tx *sql.Tx) error { return stream.AppendTx(ctx, txs.Tx(tx), backlog...) }))
 
 		_, err = jobs.New(ctx, group, txs, nil) // also changes the default ordering
 		must(b.t, err)
-		_, err = jobs.Open(ctx, client, txs, "mail", &jobs.Options{Priorities: []jobs.Priority{jobs.High}})
+		moved := b.count("rheo_events")
+		if moved > len(backlog)/2 {
+			b.t.Errorf("New has moved %d of %d events, want at most one step's worth", moved, len(backlog))
+		}
+		_, err = jobs.Open(ctx, client, txs, "mail", nil)
 		must(b.t, err)
-		var logged int
-		must(b.t, db.QueryRowContext(ctx, "SELECT count(*) FROM rheo_events").Scan(&logged))
-		expect(b.t, logged, 0)
+		expect(b.t, b.count("rheo_events"), moved)
 	})
 }
