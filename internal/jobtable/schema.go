@@ -109,9 +109,9 @@ func (t *Table) Upgrade(ctx context.Context) (wasOld bool, err error) {
 	} else {
 		err = t.pool.Alter(ctx, Alteration{Table: t.names.Replace("{table}"), Script: script, Probe: t.newStatement("probe").Text})
 	}
-	if err := t.checkScript(ctx, err); err != nil {
+	if probeErr := t.probe(ctx, "probe"); probeErr != nil { // otherwise another process may have done the work
 		return false, fmt.Errorf("cannot upgrade the job table %s: %w; run rheo migrate --job-table %[1]s as a user that may alter it, "+
-			"or add --print and apply the script", t.Name, err)
+			"or add --print and apply the script", t.Name, cmp.Or(err, probeErr))
 	}
 	return true, nil
 }
@@ -124,19 +124,11 @@ func (t *Table) Ensure(ctx context.Context) (*Table, error) {
 		return t, err
 	}
 	err = t.runScript(ctx, render(t.names, scriptFiles[t.dialect].create))
-	if err := t.checkScript(ctx, err); err != nil {
+	if probeErr := t.probe(ctx, "probe"); probeErr != nil { // otherwise another process may have done the work
 		return nil, fmt.Errorf("cannot use the table %s: %w; if it is missing, create it with the SQL from jobs.Schema and grant access to it; "+
-			"if it has other columns, choose another Options.Table, and see UPGRADING.md if it comes from a copy of jobs.go", t.Name, err)
+			"if it has other columns, choose another Options.Table, and see UPGRADING.md if it comes from a copy of jobs.go", t.Name, cmp.Or(err, probeErr))
 	}
 	return t.Locate(ctx, t.pool)
-}
-
-// checkScript succeeds if the table is up to date after a script, even if that is another process's work.
-func (t *Table) checkScript(ctx context.Context, scriptErr error) error {
-	if err := t.probe(ctx, "probe"); err != nil {
-		return cmp.Or(scriptErr, err)
-	}
-	return nil
 }
 
 // runScript never leaves a table half done: PostgreSQL and SQLite run the script as one transaction, and on MySQL it has

@@ -84,6 +84,10 @@ func TestPrintedJobUpgradeWorks(t *testing.T) {
 		if !strings.HasPrefix(script, "-- +goose Up\n") || strings.Contains(script, "rheo_migrations") {
 			s.t.Errorf("the script is\n%s", script)
 		}
+		hasLimit := regexp.MustCompile(`lock_(wait_)?timeout`).MatchString
+		if hasLimit(script) != hasLimit(ofStore.stdout) {
+			s.t.Errorf("the script doesn't limit its wait for locks as the store's does:\n%s", script)
+		}
 		s.runAsGoose(script)
 		lacks(s.t, s.run("migrate").stderr, "upgraded")
 		s.expectStatus(jobs.Succeeded, "scripted/old")
