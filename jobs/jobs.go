@@ -167,7 +167,8 @@ func openClass[X any](ctx context.Context, group *rheo.Group, txs rheo.Transacto
 	if err != nil {
 		return nil, err
 	}
-	return c, c.adoptGroup(ctx)
+	err = c.adoptGroup(ctx)
+	return c, err
 }
 
 // locateTable prefers the table that the transactor's connections find, whose search_path may differ from the store's. It
