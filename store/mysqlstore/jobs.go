@@ -23,7 +23,18 @@ func (t *txStore) JobTx() storeparts.JobTx {
 
 func (m *mysqlStore) describeForJobs() storeparts.JobLayout {
 	prefix := "`" + m.options.Prefix
-	return storeparts.JobLayout{Dialect: storeparts.MySQL, Streams: prefix + "streams`", Scheduled: prefix + "scheduled`"}
+	return storeparts.JobLayout{Dialect: storeparts.MySQL, Streams: prefix + "streams`", Groups: prefix + "groups`", Scheduled: prefix + "scheduled`"}
+}
+
+// alterJobTable runs the script like a migration, unless another process has run it.
+func (m *mysqlStore) alterJobTable(ctx context.Context, change storeparts.JobAlteration) error {
+	return m.changeSchema(ctx, func(ctx context.Context) (scripts []string, err error) {
+		err = m.runJobStatements(ctx, storeparts.ReadingJobs, storeparts.JobStatement{Text: change.Probe})
+		if errorCode(err) == codeNoColumn {
+			return []string{change.Script}, nil
+		}
+		return nil, err
+	})
 }
 
 func (m *mysqlStore) runJobStatements(ctx context.Context, access storeparts.JobAccess, statements ...storeparts.JobStatement) error {

@@ -28,14 +28,33 @@ func (t *txStore) JobTx() storeparts.JobTx {
 }
 
 func (p *pgStore) describeForJobs() storeparts.JobLayout {
+	n := p.names
 	return storeparts.JobLayout{
-		Dialect: storeparts.Postgres, Streams: p.names.quoteName("streams"), Scheduled: p.names.quoteName("scheduled"), Schema: p.names.schema,
+		Dialect: storeparts.Postgres, Schema: n.schema, Streams: n.quoteName("streams"), Groups: n.quoteName("groups"), Scheduled: n.quoteName("scheduled"),
 	}
+}
+
+// alterJobTable runs the script like a migration, unless another process has run it.
+func (p *pgStore) alterJobTable(ctx context.Context, change storeparts.JobAlteration) error {
+	tables := []string{change.Table}
+	return p.changeSchema(ctx, tables, func(ctx context.Context, tx pgx.Tx) (steps []string, err error) {
+		probeErr := pgx.BeginFunc(ctx, tx, func(pgx.Tx) error { return tx.Conn().PgConn().Exec(ctx, change.Probe).Close() })
+		if !hasCode(probeErr, codeNoColumn) {
+			return nil, probeErr
+		}
+		return []string{formatLocks(tables, []string{"LOCK TABLE " + change.Table}) + change.Script}, nil
+	})
 }
 
 func (p *pgStore) runJobStatements(ctx context.Context, access storeparts.JobAccess, statements ...storeparts.JobStatement) error {
 	if err := p.begin(ctx); err != nil {
 		return err
+	}
+	if len(statements) == 1 && statements[0].IsLookup {
+		return p.pool.withRetries(ctx, func(conn *pgx.Conn) (again bool, err error) {
+			err = sendOn(conn, &again)(ctx, func(batch *pgx.Batch) { queueJobStatements(batch, statements) })
+			return again, err
+		})
 	}
 	does := writing
 	if access == storeparts.ReadingJobs {
@@ -43,19 +62,23 @@ func (p *pgStore) runJobStatements(ctx context.Context, access storeparts.JobAcc
 	}
 	return p.pool.roundTrip(ctx, does, func(batch *pgx.Batch) {
 		p.queueSettings(batch, txSettings{})
-		for _, s := range statements {
-			queued := batch.Queue(s.Text, s.Args...)
-			switch {
-			case s.Read != nil:
-				queued.Query(func(rows pgx.Rows) error { return s.Read(rows) })
-			case s.Changed != nil:
-				queued.Exec(func(tag pgconn.CommandTag) error {
-					*s.Changed = tag.RowsAffected()
-					return nil
-				})
-			}
-		}
+		queueJobStatements(batch, statements)
 	})
+}
+
+func queueJobStatements(batch *pgx.Batch, statements []storeparts.JobStatement) {
+	for _, s := range statements {
+		queued := batch.Queue(s.Text, s.Args...)
+		switch {
+		case s.Read != nil:
+			queued.Query(func(rows pgx.Rows) error { return s.Read(rows) })
+		case s.Changed != nil:
+			queued.Exec(func(tag pgconn.CommandTag) error {
+				*s.Changed = tag.RowsAffected()
+				return nil
+			})
+		}
+	}
 }
 
 func (p *pgStore) runJobTx(ctx context.Context, work func(context.Context, storeparts.JobTx) error) error {

@@ -27,7 +27,9 @@ func (s *sqliteStore) describeForJobs() storeparts.JobLayout {
 		return s.pool.jobs.Layout()
 	}
 	prefix := s.options.Prefix
-	return storeparts.JobLayout{Dialect: storeparts.SQLite, Streams: addPrefix(prefix, "{streams}"), Scheduled: addPrefix(prefix, "{scheduled}")}
+	return storeparts.JobLayout{
+		Dialect: storeparts.SQLite, Streams: addPrefix(prefix, "{streams}"), Groups: addPrefix(prefix, "{groups}"), Scheduled: addPrefix(prefix, "{scheduled}"),
+	}
 }
 
 func (s *sqliteStore) runJobStatements(ctx context.Context, access storeparts.JobAccess, statements ...storeparts.JobStatement) error {
