@@ -9,7 +9,6 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/match"
-	"github.com/rheo-go/rheo/store"
 )
 
 // A copy has different sequence numbers, and possibly different partitions, so the two streams cannot be compared
@@ -18,13 +17,13 @@ import (
 
 // Compare verifies a copy without changing either side. Call it after [Copy] and before you start your service. It
 // compares the events and their order, the erased IDs, the scheduled events, and each group's configuration,
-// unfinished events and dead letters. If anything differs, it returns [rheo.ErrConflict] describing the first
-// difference.
+// unfinished events and dead letters. It expects the jobs that have ended in the source, such as cancelled ones, to
+// be finished in the target. If anything differs, it returns [rheo.ErrConflict] describing the first difference.
 func Compare(ctx context.Context, from, to rheo.Store, stream string, options *Options) (Result, error) {
 	c := newCopier(from, to, stream, options)
-	err := c.compareAll(ctx)
+	err := c.checkNoJobWaits(ctx)
 	if err == nil {
-		c.result.WaitingJobs = c.from.warnOfWaitingJobs(ctx, &c.source, "copy")
+		err = c.compareAll(ctx)
 	}
 	return c.result, c.wrapError("compare the copy of", err)
 }
@@ -59,10 +58,10 @@ func (c *copier) compareAll(ctx context.Context) error {
 	if a.MaxAge != b.MaxAge || a.MaxEvents != b.MaxEvents || a.AbandonedAfter != b.AbandonedAfter {
 		return differencef("the limits of the streams differ")
 	}
-	if err := c.compareDigests("the scheduled events", func(s *side) (digest, error) { return s.digestScheduled(ctx) }); err != nil {
+	if err := c.compareScheduled(ctx, &source); err != nil {
 		return err
 	}
-	return c.compareGroups(ctx, source.groups)
+	return c.compareGroups(ctx, &source)
 }
 
 // targetReader is the read position in one partition of the target.
@@ -140,71 +139,87 @@ func compareEvent(original, copied *rheo.Event) error {
 	return nil
 }
 
-func (c *copier) compareDigests(things string, read func(*side) (digest, error)) error {
-	original, err := read(c.from)
+// compareScheduled also checks that the same events have cancelled jobs on both sides.
+func (c *copier) compareScheduled(ctx context.Context, source *state) error {
+	inTarget, err := c.to.readEndedJobs(ctx, &c.target, nil)
 	if err != nil {
 		return err
 	}
-	copied, err := read(c.to)
+	var original, copied digest
+	add := func(d *digest, e *rheo.ScheduledEvent, ended *endedJobs) {
+		d.addScheduled(e)
+		for _, group := range ended.scheduled[nameOf(e)] {
+			d.add(e.Key, e.Name, group)
+		}
+	}
+	err = c.from.readScheduled(ctx, rheo.Filter{}, func(page []rheo.ScheduledEvent) error {
+		for i := range page {
+			if !c.isLeftOut(source, &page[i]) {
+				add(&original, &page[i], source.jobs)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	err = c.to.readScheduled(ctx, rheo.Filter{}, func(page []rheo.ScheduledEvent) error {
+		for i := range page {
+			add(&copied, &page[i], inTarget)
+		}
+		return nil
+	})
 	if err == nil && copied != original {
-		return differencef("%s differ", things)
+		return differencef("the scheduled events differ")
 	}
 	return err
 }
 
-func (c *copier) compareGroups(ctx context.Context, originals []rheo.GroupInfo) error {
+func (c *copier) compareGroups(ctx context.Context, source *state) error {
 	copies, err := c.to.readGroups(ctx)
-	for i := 0; i < len(originals) && err == nil; i++ {
-		name := originals[i].Name
+	if err != nil {
+		return err
+	}
+	for i := range source.groups {
+		name := source.groups[i].Name
 		at := slices.IndexFunc(copies, func(g rheo.GroupInfo) bool { return g.Name == name })
 		if at < 0 {
 			return differencef("the target has no group %q", name)
 		}
-		groups := map[*side]*rheo.GroupInfo{c.from: &originals[i], c.to: &copies[at]}
-		err = c.compareDigests(fmt.Sprintf("the settings, unfinished events or dead letters of group %q", name), func(s *side) (digest, error) {
-			return s.digestGroup(ctx, groups[s])
-		})
+		original, err := c.from.digestGroup(ctx, &source.groups[i], source.jobs)
+		if err != nil {
+			return err
+		}
+		copied, err := c.to.digestGroup(ctx, &copies[at], new(endedJobs))
+		if err != nil {
+			return err
+		}
+		if copied != original {
+			return differencef("the settings, unfinished events or dead letters of group %q differ", name)
+		}
 		c.result.Groups++
-		c.result.DeadLetters += originals[i].DeadLetters
+		c.result.DeadLetters += copies[at].DeadLetters
 	}
-	return err
+	return nil
 }
 
-// digestGroup hashes a group's settings, unfinished events and dead letters, independently of the events' positions.
-func (s *side) digestGroup(ctx context.Context, g *rheo.GroupInfo) (d digest, err error) {
+// digestGroup hashes a group's settings, unfinished events and dead letters, independently of the events' positions. It
+// leaves out the events of the ended jobs.
+func (s *side) digestGroup(ctx context.Context, g *rheo.GroupInfo, ended *endedJobs) (d digest, err error) {
 	config, _ := json.Marshal(g.Config) // can't fail, since it was decoded from JSON
 	d.add(string(config), g.Paused)
-	isSelected, err := g.Config.Filter.Matcher()
-	if err != nil {
-		return 0, err
-	}
-	cursors, err := s.findCursors(ctx, g)
-	for p := 0; p < len(cursors) && err == nil; p++ {
-		err = s.readPages(ctx, p, cursors[p], g.Partitions[p].Last, func(page []rheo.Event) error {
-			for i := range page {
-				if isSelected(&page[i]) {
-					d.add(page[i].ID, page[i].Key)
-				}
-			}
-			return nil
-		})
-	}
-	if err != nil {
-		return 0, err
-	}
-	err = s.readPending(ctx, g.Name, func(pending []store.PendingEvent) error {
-		events, err := s.readPendingEvents(ctx, pending)
-		for i := range events {
-			d.add(events[i].ID, events[i].Key)
+	err = s.readUnfinished(ctx, g, func(page []rheo.Event) error {
+		for _, e := range ended.dropEvents(g.Name, page) {
+			d.add(e.ID, e.Key)
 		}
-		return err
+		return nil
 	})
 	if err != nil {
 		return 0, err
 	}
 	err = s.readDeadLetters(ctx, g.Name, func(page []rheo.DeadLetter) error {
-		for i := range page {
-			d.add(page[i].ID, page[i].Key, "dead", page[i].Reason)
+		for _, letter := range ended.dropLetters(g.Name, page) {
+			d.add(letter.ID, letter.Key, "dead", letter.Reason)
 		}
 		return nil
 	})

@@ -12,9 +12,9 @@
 // after the move. If the source has MaxAge or MaxEvents, a paused group whose name starts with rheo-copy- protects
 // its events from retention until Copy succeeds.
 //
-// A stream's jobs (package jobs) are copied as events, without their records. A job that is waiting for a batch has no
-// event yet, so let the batches finish first, and check [Result].WaitingJobs. Each priority class of a queue is a
-// separate stream, such as "mail:high", which needs its own copy.
+// A stream's jobs (package jobs) are copied as events, without their attempts and results. A cancelled job stays
+// cancelled. A job that is waiting for a batch has no event yet, so Copy fails until the batches have finished. Each
+// priority of a queue is a separate stream, such as "mail:high", which needs its own copy.
 //
 // [Export] and [Import] write and read a stream as JSON Lines. The rheo copy, rheo export and rheo import commands
 // are built on this package.
@@ -38,8 +38,8 @@ import (
 
 // A copy works in rounds of about 10,000 events, and records where each round will end in its journal (journal.go)
 // before starting it. If the process is killed, the next run repeats that round, and deduplication by event ID keeps
-// any event from being stored twice. After the events come the erased IDs (erased.go), the scheduled events and the
-// groups (groups.go).
+// any event from being stored twice. After the events come the erased IDs (erased.go), the cancelled jobs
+// (jobs.go), the scheduled events and the groups (groups.go).
 
 // Options configures a copy. Pass the same options to every call that belongs to the same copy.
 type Options struct {
@@ -65,7 +65,8 @@ type Result struct {
 	Scheduled   int64 `json:"scheduled"`
 	Groups      int64 `json:"groups"`
 	DeadLetters int64 `json:"dead_letters"`
-	// WaitingJobs is the number of jobs that were left out because they are waiting for a batch, and so have no event.
+	// WaitingJobs is the number of jobs that are waiting for a batch, and so have no event. An export leaves them out,
+	// whereas [Copy] and [Compare] fail.
 	WaitingJobs int64 `json:"waiting_jobs,omitzero"`
 }
 
@@ -81,20 +82,24 @@ var ErrSourceChanged = fmt.Errorf("%w: the source has changed during the copy; s
 // events keep their due time. Attempt counts are not copied, so an event that failed five times in the source has
 // at most one failure in the target. A target group with the same name as a source group is replaced.
 //
+// If the stream has jobs and the target store can keep them, Copy may create the job table there, under the name that it
+// has in the source. To use another table, open the queue in the target first.
+//
 // After an error, the target keeps whatever was copied so far. In addition to the stores' errors, Copy can return:
 //   - [rheo.ErrAmbiguous]: the copy was interrupted. Call Copy again.
 //   - [ErrSourceChanged]: the source was still in use, so the copy is incomplete.
 //   - [rheo.ErrConflict]: the target is in use or contains other events, or two events with the same ID would end
-//     up in the same partition.
-//   - [rheo.ErrUnsupported]: the source has scheduled events, but the target does not support them.
+//     up in the same partition. If [Result].WaitingJobs is set, the queue has unfinished batches instead.
+//   - [rheo.ErrUnsupported]: the source has scheduled events, but the target does not support them, or cannot keep
+//     the cancelled job of such an event from running.
 func Copy(ctx context.Context, from, to rheo.Store, stream string, options *Options) (Result, error) {
 	c := newCopier(from, to, stream, options)
-	err := c.open(ctx)
+	err := c.checkNoJobWaits(ctx)
 	if err == nil {
-		err = c.copyAll(ctx)
+		err = c.open(ctx)
 	}
 	if err == nil {
-		c.result.WaitingJobs = c.from.warnOfWaitingJobs(ctx, &c.source, "copy")
+		err = c.copyAll(ctx)
 	}
 	return c.result, c.wrapError("copy", markAmbiguous(err, c.mayHaveWritten))
 }
@@ -117,7 +122,8 @@ func Follow(ctx context.Context, from, to rheo.Store, stream string, options *Op
 	c := newCopier(from, to, stream, options)
 	err := c.open(ctx)
 	if err == nil { // warn while the service is still up and can finish the batches
-		c.from.warnOfWaitingJobs(ctx, &c.source, "copy")
+		count, countErr := c.from.countWaitingInQueue(ctx)
+		c.from.warnOfWaitingJobs(ctx, "copy", count, countErr)
 	}
 	for isUnavailable := false; err == nil; {
 		err = c.catchUp(ctx, isUnavailable)
@@ -220,6 +226,9 @@ func (c *copier) copyAll(ctx context.Context) error {
 	if err := cmp.Or(err, readErr); err != nil {
 		return err
 	}
+	if err := c.checkNoJobWaits(ctx); err != nil { // a last job can start waiting without a change to this stream
+		return err
+	}
 	return c.finish(ctx)
 }
 
@@ -238,10 +247,17 @@ func (c *copier) copyState(ctx context.Context, s *state) error {
 	if err := c.copyErased(ctx, s.erased); err != nil {
 		return err
 	}
-	if err := c.copyScheduled(ctx); err != nil {
+	marks, err := c.readMarks(ctx)
+	if err != nil {
 		return err
 	}
-	return c.copyGroups(ctx, s.groups)
+	if err := c.copyJobs(ctx, s, marks); err != nil {
+		return err
+	}
+	if err := c.copyScheduled(ctx, s); err != nil {
+		return err
+	}
+	return c.copyGroups(ctx, s, marks)
 }
 
 // finish applies the source's retention limits to the target, records the target's final state in the journal, and lets
@@ -399,7 +415,7 @@ func (c *copier) appendPage(ctx context.Context, page []rheo.Event) error {
 const sameIDAdvice = "if the source has this ID in several partitions, keep the number of partitions, or use a multiple of it"
 
 // copyScheduled replaces the target's scheduled events with the source's.
-func (c *copier) copyScheduled(ctx context.Context) error {
+func (c *copier) copyScheduled(ctx context.Context, s *state) error {
 	err := c.to.readScheduled(ctx, rheo.Filter{}, func(page []rheo.ScheduledEvent) error {
 		_, err := c.to.scheduler.Unschedule(ctx, store.ScheduleRequest{Stream: c.to.name}, page)
 		return err
@@ -408,6 +424,10 @@ func (c *copier) copyScheduled(ctx context.Context) error {
 		return err
 	}
 	return c.from.readScheduled(ctx, rheo.Filter{}, func(page []rheo.ScheduledEvent) error {
+		page = slices.DeleteFunc(page, func(e rheo.ScheduledEvent) bool { return c.isLeftOut(s, &e) })
+		if len(page) == 0 {
+			return nil
+		}
 		return c.to.scheduleEvents(ctx, page, &c.result)
 	})
 }

@@ -117,7 +117,8 @@ func (x *exporter) exportAll(ctx context.Context) error {
 		x.from.logger.WarnContext(ctx, "the export leaves out kept events that share an ID with another event; "+
 			"to see them, use rheo query --kept", "stream", x.from.name, "left_out", x.leftOut)
 	}
-	x.result.WaitingJobs = x.from.warnOfWaitingJobs(ctx, &now, "export")
+	x.result.WaitingJobs, err = x.from.countWaitingJobs(ctx, &now)
+	x.from.warnOfWaitingJobs(ctx, "export", x.result.WaitingJobs, err) // a broken job table must not prevent an export
 	return x.exportErased(ctx, &now)
 }
 

@@ -25,24 +25,16 @@ import (
 type groupCopier struct {
 	*copier
 	group *rheo.GroupInfo
+	ended *endedJobs
 	marks []step
 	open  positionSet // unfinished events before the group's start position, to be replayed
 }
 
-func (c *copier) copyGroups(ctx context.Context, groups []rheo.GroupInfo) error {
-	var marks []step
-	err := c.journal.readSteps(ctx, []string{markType}, func(s *step) error {
-		marks = append(marks, *s)
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	marks = append(marks, c.journal.last)
-	for i := range groups {
-		g := groupCopier{copier: c, group: &groups[i], marks: marks, open: make(positionSet)}
+func (c *copier) copyGroups(ctx context.Context, s *state, marks []step) error {
+	for i := range s.groups {
+		g := groupCopier{copier: c, group: &s.groups[i], ended: s.jobs, marks: marks, open: make(positionSet)}
 		if err := g.copyGroup(ctx); err != nil {
-			return fmt.Errorf("group %q: %w", groups[i].Name, err)
+			return fmt.Errorf("group %q: %w", g.group.Name, err)
 		}
 		c.result.Groups++
 	}
@@ -103,13 +95,14 @@ func (g *groupCopier) copyInboxNote(ctx context.Context) error {
 
 // findPosition returns the start position for the target group, such that the source group has received none of the
 // events after it. Because a copy can interleave partitions, some earlier events may be undelivered too, and those are
-// added to g.open.
+// added to g.open. The position also lies after the events of ended jobs, which become finished by not being replayed.
 func (g *groupCopier) findPosition(ctx context.Context) ([]int64, error) {
 	cursors, err := g.from.findCursors(ctx, g.group)
 	if err != nil {
 		return nil, err
 	}
-	at := slices.IndexFunc(g.marks, func(s step) bool { return isAtLeast(s.After, cursors) })
+	earliest := g.ended.extendCursors(g.group.Name, cursors)
+	at := slices.IndexFunc(g.marks, func(s step) bool { return isAtLeast(s.After, earliest) })
 	if at < 0 {
 		return nil, ErrSourceChanged
 	}
@@ -124,6 +117,7 @@ func (g *groupCopier) findPosition(ctx context.Context) ([]int64, error) {
 	selected := make(positionSet)
 	for p := range cursors {
 		err := g.from.readPages(ctx, p, cursors[p], g.marks[at].After[p], func(page []rheo.Event) error {
+			page = g.ended.dropEvents(g.group.Name, page)
 			positions, err := g.findCopies(ctx, g.marks, page)
 			for i := range page {
 				fresh.add(positions[page[i].Sequence])
@@ -168,11 +162,8 @@ func (s *side) findCursors(ctx context.Context, group *rheo.GroupInfo) ([]int64,
 }
 
 func (g *groupCopier) addDeadLetters(ctx context.Context, letters []rheo.DeadLetter) error {
-	events := make([]rheo.Event, len(letters))
-	for i := range letters {
-		events[i] = letters[i].Event
-	}
-	positions, err := g.findCopies(ctx, g.marks, events)
+	letters = g.ended.dropLetters(g.group.Name, letters)
+	positions, err := g.findCopies(ctx, g.marks, listLetterEvents(letters))
 	if err != nil {
 		return err
 	}
@@ -191,6 +182,7 @@ func (g *groupCopier) addDeadLetters(ctx context.Context, letters []rheo.DeadLet
 }
 
 func (g *groupCopier) addPending(ctx context.Context, pending []store.PendingEvent) error {
+	pending = g.ended.dropPending(g.group.Name, pending)
 	events, err := g.from.readPendingEvents(ctx, pending)
 	if err != nil {
 		return err

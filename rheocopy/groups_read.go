@@ -41,27 +41,74 @@ func (s *side) readPending(ctx context.Context, group string, use func([]store.P
 	}
 }
 
-// readPendingEvents looks up the IDs and keys of pending events from one partition, omitting events that no longer
+// readPendingEvents looks up pending events from one partition, without their payloads. It omits events that no longer
 // exist.
 func (s *side) readPendingEvents(ctx context.Context, pending []store.PendingEvent) (events []rheo.Event, err error) {
-	const gap = 50 // reading this many extra events is cheaper than another round trip
-	for len(pending) > 0 && err == nil {
-		wanted := map[int64]bool{pending[0].Sequence: true}
-		n := 1
-		for ; n < len(pending) && pending[n].Sequence-pending[n-1].Sequence <= gap; n++ {
-			wanted[pending[n].Sequence] = true
-		}
-		err = s.readPages(ctx, pending[0].Partition, pending[0].Sequence-1, pending[n-1].Sequence, func(page []rheo.Event) error {
-			for _, e := range page {
-				if wanted[e.Sequence] {
-					events = append(events, rheo.Event{ID: e.ID, Key: e.Key, Partition: e.Partition, Sequence: e.Sequence})
-				}
-			}
-			return nil
-		})
-		pending = pending[n:]
+	positions := make(positionSet)
+	for _, e := range pending {
+		positions.add(position{e.Partition, e.Sequence})
 	}
+	err = s.readPositions(ctx, positions, func(page []rheo.Event) error {
+		for _, e := range page {
+			e.Payload = nil
+			events = append(events, e)
+		}
+		return nil
+	})
 	return events, err
+}
+
+// readPositions passes the events at the positions to use, in sorted pages that never span partitions.
+func (s *side) readPositions(ctx context.Context, positions positionSet, use func([]rheo.Event) error) error {
+	const gap = 50 // reading this many extra events is cheaper than another round trip
+	for p, ranges := range positions.sortRanges() {
+		for len(ranges) > 0 {
+			n := 1
+			for n < len(ranges) && ranges[n].From-ranges[n-1].To <= gap {
+				n++
+			}
+			err := s.readPages(ctx, p, ranges[0].From-1, ranges[n-1].To, func(page []rheo.Event) error {
+				return use(slices.DeleteFunc(page, func(e rheo.Event) bool { return !isInRanges(ranges, e.Sequence) }))
+			})
+			if err != nil {
+				return err
+			}
+			ranges = ranges[n:]
+		}
+	}
+	return nil
+}
+
+// readUnfinished passes a group's unfinished events to use. The pending ones lack their payloads.
+func (s *side) readUnfinished(ctx context.Context, g *rheo.GroupInfo, use func([]rheo.Event) error) error {
+	isSelected, err := g.Config.Filter.Matcher()
+	if err != nil {
+		return err
+	}
+	cursors, err := s.findCursors(ctx, g)
+	for p := 0; p < len(cursors) && err == nil; p++ {
+		err = s.readPages(ctx, p, cursors[p], g.Partitions[p].Last, func(page []rheo.Event) error {
+			return use(slices.DeleteFunc(page, func(e rheo.Event) bool { return !isSelected(&e) }))
+		})
+	}
+	if err != nil {
+		return err
+	}
+	return s.readPending(ctx, g.Name, func(pending []store.PendingEvent) error {
+		events, err := s.readPendingEvents(ctx, pending)
+		if err != nil {
+			return err
+		}
+		return use(events)
+	})
+}
+
+func listLetterEvents(letters []rheo.DeadLetter) []rheo.Event {
+	events := make([]rheo.Event, len(letters))
+	for i := range letters {
+		events[i] = letters[i].Event
+	}
+	return events
 }
 
 // readDeadLetters is like readPending for dead letters. It skips those whose event was deleted from the database.

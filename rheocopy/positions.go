@@ -18,6 +18,8 @@ type position struct {
 	sequence  int64
 }
 
+func positionOf(e *rheo.Event) position { return position{e.Partition, e.Sequence} }
+
 // positionSet holds unsorted ranges of sequence numbers, by partition.
 type positionSet map[int][]store.Range
 
@@ -38,6 +40,12 @@ func (s positionSet) sortRanges() map[int][]store.Range {
 		s[p] = joined
 	}
 	return s
+}
+
+// isInRanges needs sorted ranges.
+func isInRanges(ranges []store.Range, sequence int64) bool {
+	i, _ := slices.BinarySearchFunc(ranges, sequence, func(r store.Range, sequence int64) int { return cmp.Compare(r.To, sequence) })
+	return i < len(ranges) && ranges[i].From <= sequence
 }
 
 // findInTarget locates the copies of events from one source partition, and returns their positions keyed by source
@@ -71,9 +79,17 @@ func (c *copier) findInTarget(ctx context.Context, events []rheo.Event, after, t
 	return positions, nil
 }
 
-// findCopies is like findInTarget, but narrows the search with the journal's index (see markType), and fails if an
-// event is missing. The events must be sorted by sequence number.
-func (c *copier) findCopies(ctx context.Context, marks []step, events []rheo.Event) (map[int64]position, error) {
+// readMarks returns the journal's index (see markType), which ends with the latest step.
+func (c *copier) readMarks(ctx context.Context) (marks []step, err error) {
+	err = c.journal.readSteps(ctx, []string{markType}, func(s *step) error {
+		marks = append(marks, *s)
+		return nil
+	})
+	return append(marks, c.journal.last), err
+}
+
+// searchCopies is like findInTarget, but narrows the search with the marks. The events must be sorted by sequence number.
+func (c *copier) searchCopies(ctx context.Context, marks []step, events []rheo.Event) (map[int64]position, error) {
 	if len(events) == 0 {
 		return map[int64]position{}, nil
 	}
@@ -86,6 +102,12 @@ func (c *copier) findCopies(ctx context.Context, marks []step, events []rheo.Eve
 	if err == nil && len(positions) < len(events) {
 		positions, err = c.findInTarget(ctx, events, marks[0].Ends, nil)
 	}
+	return positions, err
+}
+
+// findCopies is like searchCopies, but fails if an event is missing.
+func (c *copier) findCopies(ctx context.Context, marks []step, events []rheo.Event) (map[int64]position, error) {
+	positions, err := c.searchCopies(ctx, marks, events)
 	for i := range events {
 		if _, ok := positions[events[i].Sequence]; !ok && err == nil {
 			err = fmt.Errorf("%w: the target no longer has the event %q; %s", rheo.ErrConflict, events[i].ID, startOver)

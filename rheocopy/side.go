@@ -238,6 +238,10 @@ func (d *digest) addGroups(groups []rheo.GroupInfo) {
 	}
 }
 
+func (d *digest) addScheduled(e *rheo.ScheduledEvent) {
+	d.add(e.ID, e.Key, e.Name, e.Type, strconv.FormatInt(e.At.UnixMicro(), 10))
+}
+
 func (s *side) digestErased(ctx context.Context, info *rheo.StreamInfo) (d digest, err error) {
 	err = s.readErased(ctx, listPartitions(info), func(page []rheo.Event) error {
 		for i := range page {
@@ -262,7 +266,7 @@ func (s *side) digestProgress(ctx context.Context) (digest, error) {
 func (s *side) digestScheduled(ctx context.Context) (d digest, err error) {
 	err = s.readScheduled(ctx, rheo.Filter{}, func(page []rheo.ScheduledEvent) error {
 		for i := range page {
-			d.add(page[i].ID, page[i].Key, page[i].Name, page[i].Type, strconv.FormatInt(page[i].At.UnixMicro(), 10))
+			d.addScheduled(&page[i])
 		}
 		return nil
 	})
@@ -274,6 +278,7 @@ func (s *side) digestScheduled(ctx context.Context) (d digest, err error) {
 type state struct {
 	stream rheo.StreamInfo
 	groups []rheo.GroupInfo
+	jobs   *endedJobs
 	erased digest
 	digest digest // covers the fields above and the scheduled events
 }
@@ -285,11 +290,14 @@ func (s *side) readState(ctx context.Context) (st state, err error) {
 	if st.groups, err = s.readGroups(ctx); err != nil {
 		return st, err
 	}
+	if st.jobs, err = s.readEndedJobs(ctx, &st.stream, st.groups); err != nil {
+		return st, err
+	}
 	if st.erased, err = s.digestErased(ctx, &st.stream); err != nil {
 		return st, err
 	}
 	st.digest, err = s.digestScheduled(ctx)
-	st.digest.add(fmt.Sprint(st.stream.ID, st.stream.Config, st.stream.Last, st.erased))
+	st.digest.add(fmt.Sprint(st.stream.ID, st.stream.Config, st.stream.Last, st.erased, st.jobs.digest))
 	st.digest.addGroups(st.groups)
 	return st, err
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/jobs"
 	"github.com/rheo-go/rheo/rheocopy"
 	"github.com/rheo-go/rheo/store"
 )
@@ -30,9 +31,10 @@ progress in the stream rheo-copy-NAME of the target store. Until step 3 has
 succeeded, a paused group keeps retention from removing events from the source.
 
 Events get new sequence numbers, so saved positions are not valid in the new
-stream. If the stream has jobs, their records are not copied, and neither are
-jobs that are waiting for a batch, so let the batches finish first. Each
-priority class of a queue, such as mail:high, is a stream to copy separately.`
+stream. If the stream has jobs, the cancelled ones stay cancelled, but attempts
+and results are not copied. Step 3 fails while a job is waiting for its batch.
+Each priority class of a queue, such as mail:high, is a stream to copy
+separately.`
 
 type copyCommand struct {
 	app             *app
@@ -93,7 +95,7 @@ func (c *copyCommand) run(ctx context.Context, from *connection, stream string) 
 		}
 		defer func() { err = errors.Join(err, to.close()) }()
 	}
-	c.app.noteJobsLeftBehind(ctx, from.Stream(stream), "copy")
+	c.app.noteJobsLeftBehind(ctx, from.Stream(stream), "copy", "Cancelled jobs stay cancelled, but a replay would run the succeeded ones again.")
 	stop := c.showProgress(stream)
 	c.options.Logger = c.app.newLogger()
 	result, err := operation(ctx, from.store, to.store, stream, &c.options)
@@ -101,10 +103,15 @@ func (c *copyCommand) run(ctx context.Context, from *connection, stream string) 
 	if errors.Is(err, context.Canceled) || errors.Is(err, rheo.ErrUnavailable) || errors.Is(err, rheo.ErrAmbiguous) {
 		return withAdvice(err, "To continue, run the same command again.")
 	}
+	if err != nil && result.WaitingJobs > 0 {
+		queue := findQueueOf(ctx, from.Stream(stream))
+		return withAdvice(err, "To list the waiting jobs:\n  %s\nTo cancel them, so that only their members run:\n  %s",
+			c.app.formatJobList(queue, "--status", string(jobs.Waiting)),
+			c.app.formatCommand("jobs cancel", quoteWord(queue), "--status", string(jobs.Waiting)))
+	}
 	if err != nil {
 		return err
 	}
-	c.app.noteWaitingJobs(stream, result.WaitingJobs)
 	return c.printResult(&copyResult{stream, cmp.Or(c.options.As, stream), !c.follow, result})
 }
 
@@ -137,14 +144,13 @@ func (c *copyCommand) showProgress(stream string) (stop func()) {
 
 func (c *copyCommand) printResult(r *copyResult) error {
 	counts := describeCounts(&r.Result)
-	except := exceptWaitingJobs(r.WaitingJobs)
 	switch {
 	case c.compare:
-		return c.app.printResult(r, "stream %s and its copy %s are equal%s: %s", r.Stream, r.Target, except, counts)
+		return c.app.printResult(r, "stream %s and its copy %s are equal: %s", r.Stream, r.Target, counts)
 	case c.follow:
 		return c.app.printResult(r, "copied %s to stream %s; to finish, run it without --follow", counts, r.Target)
 	}
-	if err := c.app.printResult(r, "copied %s to stream %s; the copy is complete%s", counts, r.Target, except); err != nil {
+	if err := c.app.printResult(r, "copied %s to stream %s; the copy is complete", counts, r.Target); err != nil {
 		return err
 	}
 	target := app{storeFlag: cmp.Or(c.to, c.app.storeFlag)}

@@ -56,7 +56,7 @@ func (a *app) newExportCommand() *cobra.Command {
 				}
 				if err == nil {
 					a.noteWaitingJobs(args[0], r.WaitingJobs)
-					a.noteJobsLeftBehind(ctx, c.Stream(args[0]), "export")
+					a.noteJobsLeftBehind(ctx, c.Stream(args[0]), "export", "Without its record, a cancelled job runs if its event is delivered.")
 				}
 				if err != nil || file == "-" {
 					return err

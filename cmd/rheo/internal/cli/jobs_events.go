@@ -84,11 +84,12 @@ func findJobsByEventID(ctx context.Context, stream *rheo.Stream, ids []string, s
 	return slices.DeleteFunc(records, func(r jobs.Record) bool { return r.Stream != stream.Name() || !slices.Contains(ids, r.EventID) })
 }
 
-// noteJobsLeftBehind is for the commands that carry a stream's events elsewhere. result is "copy" or "export".
-func (a *app) noteJobsLeftBehind(ctx context.Context, stream *rheo.Stream, result string) {
+// noteJobsLeftBehind is for the commands that carry a stream's events elsewhere. result is "copy" or "export", and
+// consequence is a sentence.
+func (a *app) noteJobsLeftBehind(ctx context.Context, stream *rheo.Stream, result, consequence string) {
 	if hasJobs(ctx, stream) {
-		a.printNote("Stream %s has jobs, and the %s leaves their records behind: their statuses, attempts and results. "+
-			"Without its record, a cancelled job runs if its event is delivered.", stream.Name(), result)
+		a.printNote("Stream %s has jobs, and the %s leaves their records behind: their statuses, attempts and results. %s",
+			stream.Name(), result, consequence)
 	}
 	a.noteOtherClasses(ctx, stream, "This "+result+" does not include")
 }
@@ -98,12 +99,4 @@ func (a *app) noteWaitingJobs(stream string, n int64) {
 	if n > 0 {
 		a.printNote("To list the waiting jobs:\n  %s", a.formatJobList(stream, "--status", string(jobs.Waiting)))
 	}
-}
-
-// exceptWaitingJobs completes a result such as "the copy is complete".
-func exceptWaitingJobs(n int64) string {
-	if n == 0 {
-		return ""
-	}
-	return ", except for " + countOf(n, "waiting job")
 }

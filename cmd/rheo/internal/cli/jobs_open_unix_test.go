@@ -266,27 +266,42 @@ func TestStreamCommandsNameTheOtherClasses(t *testing.T) {
 	lacks(t, s.run("stream", "delete", "mail", "--confirm").stderr, "class")
 }
 
-func TestCopyAndExportReportWaitingJobs(t *testing.T) {
+func TestExportReportsWaitingJobs(t *testing.T) {
 	t.Parallel()
 	onAnySQL(t, func(s *shellOf) {
 		q := s.openMail()
 		last, _ := q.insertBatch(newMail("report", jobs.Low), newMail("ada", jobs.Normal))
 		file := filepath.Join(s.t.TempDir(), "low.gz")
-		commands := [][]string{{"export", "mail:low", file}, {"copy", "mail:low", "--as", "moved"}, {"copy", "mail:low", "--as", "moved", "--compare"}}
-		for _, args := range commands {
-			notes := s.run(args...).stderr
-			contains(s.t, notes, "would never run in the new stream", "waiting jobs 1")
-			contains(s.t, s.follow(findSuggestion(s.t, notes, "To list the waiting jobs")).stdout, last)
-			contains(s.t, s.ok(append(args, "--json")...), `"waiting_jobs":1`)
-		}
-		contains(s.t, s.ok(commands[1]...), "complete, except for 1 waiting job")
+		notes := s.run("export", "mail:low", file).stderr
+		contains(s.t, notes, "would never run in the new stream", "waiting jobs 1")
+		contains(s.t, s.follow(findSuggestion(s.t, notes, "To list the waiting jobs")).stdout, last)
+		contains(s.t, s.ok("export", "mail:low", file, "--json"), `"waiting_jobs":1`)
 		lacks(s.t, s.run("export", "mail", file).stderr, "waiting")
 
 		q.drain()
+		r := s.run("export", "mail:low", file)
+		contains(s.t, r.stdout, "1 event")
+		lacks(s.t, r.stdout+r.stderr, "waiting")
+	})
+}
+
+func TestCopyRefusesWaitingJobs(t *testing.T) {
+	t.Parallel()
+	onAnySQL(t, func(s *shellOf) {
+		q := s.openMail()
+		last, _ := q.insertBatch(newMail("report", jobs.Low), newMail("ada", jobs.Normal))
+		commands := [][]string{{"copy", "mail", "--as", "post"}, {"copy", "mail:low", "--as", "post:low"}, {"copy", "mail:low", "--as", "post:low", "--compare"}}
 		for _, args := range commands {
-			r := s.run(args...)
-			contains(s.t, r.stdout, "1 event")
-			lacks(s.t, r.stdout+r.stderr, "waiting")
+			s.refused(exitFailed, "let your workers finish the batches", args...)
+			contains(s.t, s.follow(findSuggestion(s.t, s.run(args...).stderr, "To list the waiting jobs")).stdout, last)
+		}
+		lacks(s.t, s.ok("streams"), "post")
+
+		q.drain()
+		q.insertBatch(newMail("report", jobs.High), newMail("bob", jobs.Normal))
+		s.follow(findSuggestion(s.t, s.run(commands[0]...).stderr, "To cancel them"))
+		for _, args := range commands {
+			lacks(s.t, s.ok(args...), "waiting")
 		}
 	})
 }
