@@ -160,7 +160,8 @@ func TestConformanceWithoutLeaseRows(t *testing.T) {
 var connectionStrings = map[string]string{
 	"lenient": "?charset=latin1&clientFoundRows=true&sql_mode=''&parseTime=true&loc=Asia%2FTokyo&time_zone='-08:00'",
 	"strict": "?charset=utf8mb3&interpolateParams=true&multiStatements=true&auto_increment_increment=7" +
-		"&sql_mode='ANSI,TRADITIONAL,ONLY_FULL_GROUP_BY,NO_BACKSLASH_ESCAPES,NO_AUTO_VALUE_ON_ZERO,HIGH_NOT_PRECEDENCE'",
+		"&sql_mode='ANSI,TRADITIONAL,ONLY_FULL_GROUP_BY,NO_BACKSLASH_ESCAPES,NO_AUTO_VALUE_ON_ZERO,HIGH_NOT_PRECEDENCE" +
+		onServer(",EMPTY_STRING_IS_NULL'", "'"),
 }
 
 func TestConformanceWithConnectionStrings(t *testing.T) {

@@ -81,9 +81,13 @@ func (q *session) runJobStatements(ctx context.Context, statements []storeparts.
 	return nil
 }
 
+// emptyLiterals spells the empty string in hexadecimal, because the sql_mode EMPTY_STRING_IS_NULL reads the usual literal as
+// NULL. SET STATEMENT can't override that mode, since it takes effect only after the statement has been parsed.
+var emptyLiterals = strings.NewReplacer("x''", "x''", "''", "x''")
+
 // newJobClause puts each argument in the place of its question mark.
 func newJobClause(s *storeparts.JobStatement) clause {
-	texts := strings.SplitN(s.Text, "?", len(s.Args)+1)
+	texts := strings.SplitN(emptyLiterals.Replace(s.Text), "?", len(s.Args)+1)
 	rest := list{items: make([]any, 0, 2*len(s.Args))}
 	for i, arg := range s.Args {
 		switch value := arg.(type) {

@@ -276,6 +276,9 @@ func (e *encoder) writeBytes(b []byte) {
 func (e *encoder) writeBytesParameter(b []byte) {
 	const overhead = 12 // for the parameter's type and length, or for the name that sendThroughVariables gives it
 	encoded := base64.StdEncoding.EncodeToString(b)
+	if encoded == "" {
+		encoded = " " // FROM_BASE64 skips spaces, whereas EMPTY_STRING_IS_NULL would turn an empty parameter into NULL
+	}
 	e.writeParameter(bytesPlaceholder, encoded)
 	e.parameterBytes += len(encoded) + overhead
 }

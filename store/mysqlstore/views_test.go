@@ -13,7 +13,10 @@ import (
 )
 
 func TestLagViewHasTheCountsOfInfo(t *testing.T) {
-	forms := map[string]string{"another time zone": "?time_zone='-08:00'", "the mode ORACLE": oneByOne}
+	forms := map[string]string{
+		"another time zone": "?time_zone='-08:00'", "the mode ORACLE": oneByOne,
+		"the mode EMPTY_STRING_IS_NULL": onServer("?sql_mode='EMPTY_STRING_IS_NULL'", ""),
+	}
 	forEachForm(t, forms, func(t *testing.T, dsn string) {
 		t.Helper()
 		p := newProcess(t, dsn, nil)

@@ -26,16 +26,16 @@ CREATE TABLE IF NOT EXISTS {table} (
     event_sequence    bigint          NOT NULL,               -- 0 until the first delivery
     run_at            bigint          NOT NULL,
     updated_at        bigint          NOT NULL,
-    stream_id         varbinary(32)   NOT NULL DEFAULT '',    -- empty until a stream has claimed the row
-    event_id          varbinary(255)  NOT NULL DEFAULT '',    -- may be empty if it follows from id
+    stream_id         varbinary(32)   NOT NULL DEFAULT x'',   -- empty until a stream has claimed the row
+    event_id          varbinary(255)  NOT NULL DEFAULT x'',   -- may be empty if it follows from id
     event_time        bigint          NOT NULL DEFAULT 0,
     revision          bigint          NOT NULL DEFAULT 1,
-    stopping_key      varbinary(64)   NOT NULL DEFAULT '',    -- unique_key while the job is being cancelled
+    stopping_key      varbinary(64)   NOT NULL DEFAULT x'',   -- unique_key while the job is being cancelled
     is_result_encoded boolean         NOT NULL DEFAULT FALSE, -- in Base64, because it isn't text
     attempts          mediumblob,                             -- JSON
     progress          blob,
-    queue_id          varbinary(32)   NOT NULL DEFAULT '',    -- in a priority class, the ID of the queue's own stream
-    batch_id          varbinary(300)  NOT NULL DEFAULT '',    -- the ID of the batch's last job
+    queue_id          varbinary(32)   NOT NULL DEFAULT x'',   -- in a priority class, the ID of the queue's own stream
+    batch_id          varbinary(300)  NOT NULL DEFAULT x'',   -- the ID of the batch's last job
     KEY in_status (stream_id, status, run_at),
     KEY of_key (stream_id, job_key, status, run_at),
     KEY of_batch (batch_id, status),

@@ -67,7 +67,7 @@ WHERE s.name IN ($1) AND (s.name, g.name) IN ($2)
 -- Partition 0 is always returned, because it carries the group-wide values, and the condition $4 selects the rest.
 -- Ledgers larger than $5 bytes are returned as NULL, and $6 is the sum of all cursors, if the caller needs it.
 SELECT l.part, l.version, l.cursor_seq, IF(LENGTH(l.ledger) <= $5, l.ledger, NULL), p.first_seq, p.last_seq,
-       $4, $3, COALESCE(IF(l.part = 0, (SELECT config FROM {groups} WHERE id = $2), NULL), ''), EXISTS (SELECT 1 FROM {pending} WHERE stream_id = $1), $6
+       $4, $3, COALESCE(IF(l.part = 0, (SELECT config FROM {groups} WHERE id = $2), NULL), x''), EXISTS (SELECT 1 FROM {pending} WHERE stream_id = $1), $6
 FROM {ledgers} l STRAIGHT_JOIN {partitions} p ON p.stream_id = $1 AND p.part = l.part
 WHERE l.group_id = $2 AND (l.part = 0 OR $4);
 

@@ -41,7 +41,7 @@ SELECT id, version, expires, group_id FROM {limits} FORCE INDEX (PRIMARY) WHERE 
 -- the cursor. The row IDs of the partition start at $3. The lower bound on r.id limits how many deleted rows the scan
 -- visits.
 UNION ALL
-SELECT -1, r.version, r.id, NULL, r.expires, 0, FALSE, 0, '', FALSE, 0
+SELECT -1, r.version, r.id, NULL, r.expires, 0, FALSE, 0, x'', FALSE, 0
 FROM {ledgers} l STRAIGHT_JOIN {limits} r FORCE INDEX (PRIMARY)
 WHERE l.group_id = $1 AND l.part = $2 AND r.group_id = 0 - $1 AND r.expires > 0
   AND r.id > $3 + GREATEST(l.frontier, l.cursor_seq - 5000) AND r.id <= $3 + l.cursor_seq;

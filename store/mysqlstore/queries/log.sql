@@ -105,9 +105,9 @@ SELECT part, seq, ts, id, event_key, type, IF(LENGTH(payload) + COALESCE(LENGTH(
 FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
 
 -- name: read-keys
-SELECT part, seq, ts, id, event_key, '', NULL, NULL, 0 FROM {events} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2)
+SELECT part, seq, ts, id, event_key, x'', NULL, NULL, 0 FROM {events} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2)
 UNION ALL
-SELECT part, seq, ts, id, event_key, '', NULL, NULL, 0 FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
+SELECT part, seq, ts, id, event_key, x'', NULL, NULL, 0 FROM {kept} FORCE INDEX (PRIMARY) WHERE stream_id = $1 AND ($2);
 
 -- name: query-without-payload
 SELECT part, seq, ts, id, event_key, type, metadata, 'null' FROM $2

@@ -37,10 +37,12 @@ UPDATE {schema_lease} SET holder = $1, expires_at = $2 + $3 WHERE id = 1 AND (ho
 UPDATE {schema_lease} SET expires_at = 0 WHERE id = 1 AND holder = $1;
 
 -- name: limit-lock-wait
-SET @rheo_lock_wait_timeout = @@SESSION.lock_wait_timeout, SESSION lock_wait_timeout = 1;
+-- Also turns off MariaDB's EMPTY_STRING_IS_NULL, with which a view would be stored with NULL in place of each empty string.
+SET @rheo_lock_wait_timeout = @@SESSION.lock_wait_timeout, SESSION lock_wait_timeout = 1
+/*M! , @rheo_sql_mode = @@SESSION.sql_mode, SESSION sql_mode = REPLACE(@@SESSION.sql_mode, 'EMPTY_STRING_IS_NULL', SPACE(0)) */;
 
 -- name: restore-lock-wait
-SET SESSION lock_wait_timeout = @rheo_lock_wait_timeout;
+SET SESSION lock_wait_timeout = @rheo_lock_wait_timeout /*M! , SESSION sql_mode = @rheo_sql_mode */;
 
 -- name: find-tables
 SELECT table_name FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name IN ($1);

@@ -103,10 +103,10 @@ UPDATE {table} SET stream_id = $1,
 WHERE id IN ({list}) AND LENGTH(stream_id) = 0
 
 -- name: claim_mysql
--- MySQL assigns from left to right.
+-- MySQL assigns from left to right. With the sql_mode ORACLE, CONCAT ignores a null instead of returning it.
 UPDATE {table} {use PRIMARY} SET stream_id = $1,
-    stopping_key = CASE WHEN cancel_requested THEN COALESCE(CONCAT(unique_key, $1), '') ELSE '' END,
-    unique_key = CASE WHEN NOT cancel_requested THEN CONCAT(unique_key, $1) END
+    stopping_key = CASE WHEN cancel_requested AND unique_key IS NOT NULL THEN CONCAT(unique_key, $1) ELSE '' END,
+    unique_key = CASE WHEN cancel_requested = FALSE AND unique_key IS NOT NULL THEN CONCAT(unique_key, $1) END
 WHERE id IN ({list}) AND LENGTH(stream_id) = 0
 
 -- name: claim_keys
