@@ -3,7 +3,9 @@ package rheocopy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/rheo-go/rheo"
@@ -58,11 +60,11 @@ func (c *copier) findInTarget(ctx context.Context, events []rheo.Event, after, t
 	}
 	positions := make(map[int64]position, len(events))
 	for p, wanted := range byPartition {
-		where := []rheo.Condition{{Field: "partition", Op: "=", Value: p}, {Field: "sequence", Op: ">", Value: after[p]}}
+		bounds := store.Range{From: after[p] + 1, To: math.MaxInt64}
 		if through != nil {
-			where = append(where, rheo.Condition{Field: "sequence", Op: "<=", Value: through[p]})
+			bounds.To = through[p]
 		}
-		found, err := c.to.findIDs(ctx, wanted, where...)
+		found, err := c.to.findInRange(ctx, wanted, p, bounds)
 		if err != nil {
 			return nil, err
 		}
@@ -77,6 +79,33 @@ func (c *copier) findInTarget(ctx context.Context, events []rheo.Event, after, t
 		}
 	}
 	return positions, nil
+}
+
+// findInRange returns the events in a part of a partition that share an ID with one of wanted. It asks the store's index of
+// IDs first, because a query scans the range, but that index may lack old IDs and retained copies.
+func (s *side) findInRange(ctx context.Context, wanted []rheo.Event, partition int, bounds store.Range) (found []rheo.Event, err error) {
+	if s.scheduler != nil {
+		ids := slices.Compact(slices.Sorted(slices.Values(listIDs(wanted))))
+		found, err = s.scheduler.FindIDs(ctx, s.name, map[int][]string{partition: ids})
+		if err != nil && !errors.Is(err, rheo.ErrUnsupported) {
+			return nil, err
+		}
+		found = slices.DeleteFunc(found, func(e rheo.Event) bool { return e.Payload == nil || e.Sequence < bounds.From || e.Sequence > bounds.To })
+	}
+	isFound := make(map[[2]string]bool, len(found))
+	for i := range found {
+		isFound[[2]string{found[i].ID, found[i].Key}] = true
+	}
+	missing := slices.DeleteFunc(slices.Clone(wanted), func(e rheo.Event) bool { return isFound[[2]string{e.ID, e.Key}] })
+	if len(missing) == 0 {
+		return found, nil
+	}
+	where := []rheo.Condition{{Field: "partition", Op: "=", Value: partition}, {Field: "sequence", Op: ">=", Value: bounds.From}}
+	if bounds.To < math.MaxInt64 {
+		where = append(where, rheo.Condition{Field: "sequence", Op: "<=", Value: bounds.To})
+	}
+	others, err := s.findIDs(ctx, missing, where...)
+	return append(found, others...), err
 }
 
 // readMarks returns the journal's index (see markType), which ends with the latest step.
