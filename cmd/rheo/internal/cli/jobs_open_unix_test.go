@@ -295,7 +295,7 @@ func TestCopyRefusesWaitingJobs(t *testing.T) {
 			s.refused(exitFailed, "let your workers finish the batches", args...)
 			contains(s.t, s.follow(findSuggestion(s.t, s.run(args...).stderr, "To list the waiting jobs")).stdout, last)
 		}
-		s.refused(exitFailed, "does not exist", "stream", "info", "post")
+		s.refused(exitFailed, "there is no stream", "stream", "info", "post")
 
 		q.drain()
 		q.insertBatch(newMail("report", jobs.High), newMail("bob", jobs.Normal))
