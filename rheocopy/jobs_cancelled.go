@@ -216,10 +216,11 @@ func (j *jobCopier) setUpQueue(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if err := table.Ensure(ctx); err != nil {
+		table, err = table.Locate(ctx, pool)
+		if err != nil {
 			return err
 		}
-		table, err = table.Locate(ctx, pool)
+		table, err = table.Ensure(ctx)
 		if err != nil {
 			return err
 		}
