@@ -100,7 +100,7 @@ func welcomeAlice(ctx context.Context, client *rheo.Client, txs rheo.Transactor[
 	if err != nil {
 		return err
 	}
-	welcome := jobs.Handle(mail, Welcome, sendWelcome, rheo.Policy{MaxAttempts: 5})
+	welcome := Welcome.Handle(sendWelcome).With(rheo.Policy{MaxAttempts: 5})
 	return mail.Run(ctx, rheo.Route(welcome), nil)
 }
 

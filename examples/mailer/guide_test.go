@@ -122,8 +122,8 @@ func TestSignUp(t *testing.T) {
 		return errors.New("roll back")
 	})
 	expect(t, err, "roll back")
-	welcome := jobs.Handle(s.mail, Welcome, sendWelcome, rheo.Policy{})
-	reminder := jobs.Handle(s.mail, Reminder, sendReminder, rheo.Policy{})
+	welcome := Welcome.Handle(sendWelcome)
+	reminder := Reminder.Handle(sendReminder)
 
 	drain(t, s.mail, welcome, reminder)
 	expect(t, s.listJobs(t, jobs.Succeeded), "welcome alice")
@@ -217,10 +217,10 @@ func TestExportPolicy(t *testing.T) {
 
 func runWorkers(ctx context.Context, mail, exports *jobs.Table[*sql.Tx]) error {
 	sendMail := rheo.Route(
-		jobs.Handle(mail, Welcome, sendWelcome, rheo.Policy{}),
-		jobs.Handle(mail, Reminder, sendReminder, rheo.Policy{MaxAttempts: 50, Timeout: time.Minute}),
+		Welcome.Handle(sendWelcome),
+		Reminder.Handle(sendReminder).With(rheo.Policy{MaxAttempts: 50, Timeout: time.Minute}),
 	)
-	runExports := rheo.Route(jobs.Handle(exports, Export, export, exportPolicy))
+	runExports := rheo.Route(Export.Handle(export).With(exportPolicy))
 	return rheo.RunAll(ctx,
 		mail.NewConsumer(logFailures(sendMail), &rheo.ConsumerOptions{Concurrency: 20}),
 		exports.NewConsumer(logFailures(runExports), &rheo.ConsumerOptions{Concurrency: 2}),
@@ -262,7 +262,7 @@ func TestPeriodicJobRunsAtStart(t *testing.T) {
 	mail.Repeat("digest", hourly, jobs.Unique(Digest.New("digest", struct{}{})))
 
 	sendDigest := func(context.Context, *rheo.Delivery, struct{}) error { return nil }
-	consumer := mail.NewConsumer(rheo.Route(jobs.Handle(mail, Digest, sendDigest, rheo.Policy{})), nil)
+	consumer := mail.NewConsumer(rheo.Route(Digest.Handle(sendDigest)), nil)
 	runUntilCleanup(t, func(ctx context.Context) error { return rheo.RunAll(ctx, consumer) })
 	await.Until(t, "the digest has run", func() bool { return s.listJobs(t, jobs.Succeeded) != "" })
 }
@@ -293,7 +293,7 @@ func TestPriorities(t *testing.T) {
 		streams = append(streams, d.Stream)
 		return nil
 	}
-	drain(t, mail, jobs.Handle(mail, Reset, record, rheo.Policy{}), jobs.Handle(mail, Newsletter, record, rheo.Policy{}))
+	drain(t, mail, Reset.Handle(record), Newsletter.Handle(record))
 	slices.Sort(streams) // package jobs tests the order, which depends on which class fetches first
 	expect(t, streams, "[mail:high mail:low mail:low mail:low]")
 }
@@ -325,6 +325,6 @@ func TestBatch(t *testing.T) {
 		}
 		return nil
 	}
-	drain(t, mail, jobs.Handle(mail, Newsletter, send, rheo.Policy{}), jobs.Handle(mail, Summary, summarize, rheo.Policy{}))
+	drain(t, mail, Newsletter.Handle(send), Summary.Handle(summarize))
 	expect(t, s.getJob(t, id).Result, "2 sent, 1 failed, 1 cancelled")
 }

@@ -29,7 +29,7 @@ func TestQueue(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	handler := rheo.Route(jobs.Handle(mail, Welcome, sendWelcome, rheo.Policy{}))
+	handler := rheo.Route(Welcome.Handle(sendWelcome))
 	if _, err := mail.NewConsumer(handler, nil).Drain(ctx); err != nil {
 		t.Fatal(err)
 	}
