@@ -75,7 +75,8 @@ func newRecord(r *jobtable.Row, stream *jobtable.Stream) Record {
 	return record
 }
 
-// Get returns a job, which may be an appended or scheduled one that has no row yet. If there is none, the error is
+// Get returns a job, which may be an appended or scheduled one that has no row yet. A scheduled event whose ID is like
+// that of a periodic job is found only if it is due at the time in its ID. If there is no such job, the error is
 // [rheo.ErrNotFound].
 func (a *Admin) Get(ctx context.Context, id string) (Record, error) {
 	record, err := a.get(ctx, id)
@@ -106,11 +107,13 @@ func (a *Admin) get(ctx context.Context, id string) (Record, error) {
 	if found != nil {
 		return a.addMembers(ctx, s.newRecord(found), found)
 	}
-	for r, err := range s.listRowless(ctx, true) {
-		if err != nil {
-			return Record{}, err
-		}
-		return s.newRecord(r), nil
+	_, at := jobtable.ParseOccurrence(id) // any other ID takes a search of all scheduled events
+	rowless, err := s.listRowless(ctx, &jobtable.DueTimes{From: at, To: at})
+	if err != nil {
+		return Record{}, err
+	}
+	if len(rowless) > 0 {
+		return s.newRecord(rowless[0]), nil
 	}
 	return Record{}, newNotFoundError(id)
 }

@@ -22,7 +22,19 @@ func (t *txStore) JobTx() storeparts.JobTx {
 }
 
 func (m *mysqlStore) describeForJobs() storeparts.JobLayout {
-	return storeparts.JobLayout{Dialect: storeparts.MySQL, Streams: "`" + m.options.Prefix + "streams`"}
+	prefix := "`" + m.options.Prefix
+	return storeparts.JobLayout{Dialect: storeparts.MySQL, Streams: prefix + "streams`", Groups: prefix + "groups`", Scheduled: prefix + "scheduled`"}
+}
+
+// alterJobTable runs the script like a migration, unless another process has run it.
+func (m *mysqlStore) alterJobTable(ctx context.Context, change storeparts.JobAlteration) error {
+	return m.changeSchema(ctx, func(ctx context.Context) (scripts []string, err error) {
+		err = m.runJobStatements(ctx, storeparts.ReadingJobs, storeparts.JobStatement{Text: change.Probe})
+		if errorCode(err) == codeNoColumn {
+			return []string{change.Script}, nil
+		}
+		return nil, err
+	})
 }
 
 func (m *mysqlStore) runJobStatements(ctx context.Context, access storeparts.JobAccess, statements ...storeparts.JobStatement) error {
@@ -81,9 +93,13 @@ func (q *session) runJobStatements(ctx context.Context, statements []storeparts.
 	return nil
 }
 
+// emptyLiterals spells the empty string in hexadecimal, because the sql_mode EMPTY_STRING_IS_NULL reads the usual literal as
+// NULL. SET STATEMENT can't override that mode, since it takes effect only after the statement has been parsed.
+var emptyLiterals = strings.NewReplacer("x''", "x''", "''", "x''")
+
 // newJobClause puts each argument in the place of its question mark.
 func newJobClause(s *storeparts.JobStatement) clause {
-	texts := strings.SplitN(s.Text, "?", len(s.Args)+1)
+	texts := strings.SplitN(emptyLiterals.Replace(s.Text), "?", len(s.Args)+1)
 	rest := list{items: make([]any, 0, 2*len(s.Args))}
 	for i, arg := range s.Args {
 		switch value := arg.(type) {
