@@ -30,7 +30,8 @@ type ProcessInfo struct {
 	// periodic heartbeat, which has room for about 350 active groups and gives priority to groups with problems.
 	Activity *Activity `json:"activity,omitempty"`
 	// CallLimit is how long a handler may run before it is considered to be hanging: 10m, or HandlerTimeout if that
-	// was explicitly set to a longer time.
+	// was explicitly set to a longer time. While a call with a longer [Policy].Timeout is running, it is that timeout,
+	// which applies only to that call.
 	CallLimit time.Duration `json:"call_limit,omitempty"`
 	// CallInterval is the time between events under the process's [ConsumerOptions].RateLimit, or 0 if it has none.
 	CallInterval time.Duration `json:"call_interval,omitempty"`
@@ -127,7 +128,7 @@ func (c *Client) describeWork() map[store.GroupName]heartbeat.Work {
 		work.Concurrency += r.Concurrency
 		work.IsDisplaced = work.IsDisplaced || r.IsDisplaced()
 		work.FullPool = cmp.Or(work.FullPool, r.Pool.Shortage(), shortage)
-		work.CallLimit = max(work.CallLimit, r.Activity.CallLimit)
+		work.CallLimit = max(work.CallLimit, r.CallLimit())
 		work.CallInterval = max(work.CallInterval, r.CallInterval())
 		byGroup[r.Name] = work
 	}

@@ -285,7 +285,7 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	}
 	if c.StrictOrder {
 		c.Ordering = cmp.Or(c.Ordering, OrderingKey)
-		c.MaxAttempts = -1 // stores ignore StrictOrder, but obey MaxAttempts
+		c.MaxAttempts = -1 // so no attempt is the last, even on a store that enforces the limit
 	}
 	var before *GroupInfo
 	start := c.Start
@@ -308,8 +308,6 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	if err != nil {
 		return err
 	}
-	chosenAttempts := c.MaxAttempts
-	c.MaxAttempts = g.keepRaisedAttempts(ctx, &stream, chosenAttempts)
 	after, err := g.stream.resolveIn(ctx, &stream, start)
 	if err != nil {
 		return err
@@ -342,10 +340,6 @@ func (g *Group) ensureExists(ctx context.Context, config *GroupConfig) error {
 	logUnset(ctx, g.newLogger(), listUnset(result.After, c))
 	if c.StrictOrder && !result.After.StrictOrder && c.Revision == 0 { // with a revision, logIgnored warns instead
 		g.newLogger().WarnContext(ctx, "the store has not kept StrictOrder, so Reject still makes dead letters; upgrade the store")
-	}
-	isApplied := c.Revision == 0 || c.Revision > result.Before.Revision
-	if err == nil && isApplied {
-		err = g.adoptRaisedAttempts(ctx, &stream, chosenAttempts)
 	}
 	// Follow the changes even if err is set, because a retried call would no longer see them.
 	orderingErr := g.followOrderingChange(ctx, result)

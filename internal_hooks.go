@@ -29,7 +29,6 @@ func init() {
 		EndKeyThrottle:      (*Group).endKeyThrottle,
 		CountStranded:       (*Group).countStranded,
 		FindTrial:           (*Group).findTrial,
-		RaiseAttempts:       (*Group).setRaisedAttempts,
 		SimulateProcess:     func(c *Client) { c.consumers.SimulateProcess() },
 	}
 	storehook.RegisteredForJobs = storehook.JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, DrainResult, Health, TypeHandler]{

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"slices"
 
-	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/store"
@@ -26,54 +25,6 @@ type JobTable struct {
 	Group string `json:"group"`
 	// ClassOf is set if the stream holds one priority class of a queue, and names the queue's own stream.
 	ClassOf string `json:"class_of,omitempty"`
-	// RaisedFrom and RaisedTo are set if a job's policy has raised the group's MaxAttempts. For as long as that is RaisedTo,
-	// the types without such a policy get RaisedFrom attempts.
-	RaisedFrom int `json:"raised_from,omitempty"`
-	RaisedTo   int `json:"raised_to,omitempty"`
-}
-
-// keepRaisedAttempts keeps a program that sets its group's MaxAttempts at each start from taking attempts away from the
-// jobs whose policies have raised it. An operator can still lower it.
-func (g *Group) keepRaisedAttempts(ctx context.Context, stream *StreamInfo, wanted int) int {
-	i := slices.IndexFunc(stream.JobTables, func(table JobTable) bool { return table.Group == g.name && table.RaisedFrom == wanted })
-	if i < 0 || wanted == 0 || g.stream.client.role == changes.Operator {
-		return wanted
-	}
-	info, err := g.readInfo(store.AllowPending(ctx))
-	if err != nil || info.Config.MaxAttempts != stream.JobTables[i].RaisedTo {
-		return wanted
-	}
-	return info.Config.MaxAttempts
-}
-
-// setRaisedAttempts sets the limit for a policy of package jobs. Unlike EnsureGroup, it doesn't choose it for all types.
-func (g *Group) setRaisedAttempts(ctx context.Context, info *GroupInfo, limit int) error {
-	c := &GroupConfig{MaxAttempts: limit, Ordering: info.Config.Ordering}
-	err := c.checkLimits()
-	if err == nil {
-		_, err = g.storeConfig(store.AllowPending(ctx), c, make([]int64, len(info.Partitions)), nil)
-	}
-	return g.wrapError("raise the attempts of", err)
-}
-
-// adoptRaisedAttempts gives all types the limit that a policy has raised the group to, if that is the one that was chosen.
-func (g *Group) adoptRaisedAttempts(ctx context.Context, stream *StreamInfo, chosen int) error {
-	i := slices.IndexFunc(stream.JobTables, func(table JobTable) bool {
-		record := jobtable.Queue(table)
-		return record.Group == g.name && !record.IsRaising() && record.HasRaised(chosen)
-	})
-	pool := g.stream.client.store.findJobPool()
-	if i < 0 || pool == nil {
-		return nil
-	}
-	record := jobtable.Queue(stream.JobTables[i])
-	record.RaisedFrom = 0
-	if err := pool.RecordQueue(ctx, g.stream.name, record); err != nil {
-		return markAmbiguous(err, true) // the group has already changed
-	}
-	g.newLogger().InfoContext(ctx, "MaxAttempts now also applies to the job types without a policy",
-		"from", stream.JobTables[i].RaisedFrom, "to", chosen)
-	return nil
 }
 
 // groupJobs is the rows of one group.

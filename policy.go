@@ -16,8 +16,11 @@ import (
 	"github.com/rheo-go/rheo/store"
 )
 
-// A policy is middleware around one type's handler. Neither the stores nor the consumer know about it: it turns a
-// failure into RetryAfter, or into Reject if no attempt is left.
+// A policy is middleware around one type's handler. It turns a failure into RetryAfter, or into Reject if no attempt is
+// left. It also notes its limits on the lease, so that the consumer doesn't end the call or the attempts sooner. The
+// stores know nothing about it.
+//
+// Policies nest: every job runs inside an empty one (asJobWork), which leaves the lease's limits as they are.
 //
 // OnLastFailure runs before that Reject is stored, while this process has the lease, so a crash repeats the call
 // instead of losing it. In return, the policy must call the function only if its Reject will stand. It therefore asks
@@ -27,22 +30,25 @@ import (
 // group. Attach it to a handler with [TypeHandler.With]. A field that you leave unset keeps the behaviour of the group
 // and the consumer.
 //
-// A policy can only tighten their limits, so set [GroupConfig].MaxAttempts and [ConsumerOptions].HandlerTimeout to the
-// highest values that any type needs; a queue from jobs.Open does that for you. If a field cannot take effect, the
-// consumer keeps running, and logs a warning when it first handles the type.
+// A policy's limits apply whether they are lower or higher than [GroupConfig].MaxAttempts and
+// [ConsumerOptions].HandlerTimeout, and they affect no other type. If a field cannot take effect, the consumer keeps
+// running, and logs a warning when it first handles the type.
 type Policy struct {
 	// MaxAttempts is how many times an event may fail before it becomes a dead letter. Errors, panics and timeouts
 	// count, across all steps of a job. [Release], [Throttle], [Continue], a shutdown, a crash and a lost lease don't,
-	// nor does a transaction that cannot get a connection. Default: the group's MaxAttempts.
+	// nor does a transaction that cannot get a connection. Set it to -1 to retry forever. Default: the group's
+	// MaxAttempts.
 	//
 	// The limit also applies during an outage, when the circuit breaker would spare an event's last attempt. It has no
 	// effect in a group with StrictOrder, or on an event whose payload cannot be decoded.
 	MaxAttempts int
 	// Timeout is how long one attempt, or one step, may run before its context is cancelled. [context.Cause] then
 	// returns an error that wraps [context.DeadlineExceeded]. As with HandlerTimeout, time spent queuing for the
-	// database does not count, so the context has no fixed deadline. Default: the consumer's HandlerTimeout.
+	// database does not count, so the context has no fixed deadline. Set it to -1 for no limit. Default: the
+	// consumer's HandlerTimeout.
 	//
-	// A handler that ignores its context keeps its event until it returns, or until HandlerTimeout expires.
+	// A handler that ignores its context keeps its event until it returns, or until both Timeout and HandlerTimeout
+	// have expired.
 	Timeout time.Duration
 	// RetryDelay returns how long to wait after the given attempt has failed with err. The first attempt is 1. It is
 	// not called if the handler returned [RetryAfter] or [Reject]. Default: the group's exponential backoff.
@@ -95,20 +101,24 @@ type policyCall struct {
 
 func (c *policyCall) handle(ctx context.Context, handler Handler) error {
 	c.warnIfIneffective(ctx)
+	c.applyLimits()
 	if c.hasMissedLastFailure() {
 		return c.giveUp(ctx, errors.New(c.delivery.LastError))
 	}
 	err := c.catchPanic(ctx, "handler", func() error { return c.callWithTimeout(ctx, handler) })
+	isRefused := errors.As(err, new(*refusalError))
+	if isRefused && c.delivery.held != nil { // an event that this version doesn't understand has the group's attempts
+		c.delivery.held.SetPolicyAttempts(0)
+	}
 	if !IsFailure(err) || consumer.IsExcused(ctx, err, c.delivery.held, c.settings.isStopping()) {
 		return err
 	}
 	var asked *consumer.OutcomeError
 	hasAsked := errors.As(err, &asked)
 	isRejected := hasAsked && asked.Kind == store.Reject
-	isRefused := errors.As(err, new(*refusalError))
 	switch {
 	case c.settings.isStrict.Load(): // the group never gives up
-	case c.awaitsLastFailure() && (isRejected || c.isLastOfGroup()):
+	case c.awaitsLastFailure() && (isRejected || c.isLastOfDelivery()):
 		return c.giveUp(ctx, err)
 	case !isRefused && c.MaxAttempts > 0 && c.attempt >= c.MaxAttempts:
 		return c.giveUp(ctx, err)
@@ -119,16 +129,22 @@ func (c *policyCall) handle(ctx context.Context, handler Handler) error {
 	return RetryAfter(c.RetryDelay(c.attempt, err), err)
 }
 
-// groupAttempts returns the group's MaxAttempts, which is not positive if there is no limit or no group.
-func (c *policyCall) groupAttempts() int {
-	if c.delivery.held == nil {
-		return 0
+// applyLimits gives the delivery the attempts and the time that the policy asks for.
+func (c *policyCall) applyLimits() {
+	if c.MaxAttempts != 0 && c.settings.canRaiseAttempts {
+		c.delivery.held.SetPolicyAttempts(c.MaxAttempts)
 	}
-	return consumer.RunOf(c.delivery.held).MaxAttempts()
+	if c.Timeout != 0 && c.settings.canRaiseTimeout {
+		c.delivery.held.AllowTime(c.Timeout)
+	}
 }
 
-func (c *policyCall) isLastOfGroup() bool {
-	limit := c.groupAttempts()
+// isLastOfDelivery goes by the innermost policy that has set MaxAttempts, or else by the group.
+func (c *policyCall) isLastOfDelivery() bool {
+	if c.delivery.held == nil {
+		return false
+	}
+	limit := consumer.MaxAttemptsOf(c.delivery.held)
 	return limit > 0 && c.attempt >= limit
 }
 
@@ -194,14 +210,17 @@ func (c *policyCall) warnIfIneffective(ctx context.Context) {
 		c.warnOnce(ctx, "Policy.MaxAttempts and OnLastFailure have no effect, because a group with StrictOrder never gives up; "+
 			"remove them, or handle the type in another group")
 	}
-	attempts := c.groupAttempts()
-	if attempts > 0 && (c.MaxAttempts < 0 || c.MaxAttempts > attempts) {
-		c.warnOnce(ctx, fmt.Sprintf("Policy.MaxAttempts is %d, but the group gives up after %d attempts; raise GroupConfig.MaxAttempts",
-			c.MaxAttempts, attempts))
+	if c.delivery.held == nil {
+		return
+	}
+	attempts := consumer.RunOf(c.delivery.held).MaxAttempts()
+	if !c.settings.canRaiseAttempts && attempts > 0 && (c.MaxAttempts < 0 || c.MaxAttempts > attempts) {
+		c.warnOnce(ctx, fmt.Sprintf("Policy.MaxAttempts is %d, but the group gives up after %d attempts in a receiver, in a batch handler "+
+			"and on a store without IgnoresMaxAttempts; raise GroupConfig.MaxAttempts", c.MaxAttempts, attempts))
 	}
 	timeout := c.settings.handlerTimeout
-	if timeout > 0 && (c.Timeout < 0 || c.Timeout > timeout) {
-		c.warnOnce(ctx, fmt.Sprintf("Policy.Timeout is %v, but the consumer cancels every handler after %v; raise ConsumerOptions.HandlerTimeout",
+	if !c.settings.canRaiseTimeout && timeout > 0 && (c.Timeout < 0 || c.Timeout > timeout) {
+		c.warnOnce(ctx, fmt.Sprintf("Policy.Timeout is %v, but the consumer cancels every batch after %v; raise ConsumerOptions.HandlerTimeout",
 			c.Timeout, timeout))
 	}
 }
@@ -225,10 +244,12 @@ func (c *policyCall) log(ctx context.Context, level slog.Level, message string, 
 
 // runSettings is what a policy needs to know about the consumer or receiver that calls it.
 type runSettings struct {
-	// A consumer sets these three before its handlers start. They stay zero for a receiver.
-	handlerTimeout time.Duration
-	stopping       <-chan struct{}
-	companion      storehook.Companion[Delivery]
+	// A consumer sets these before its handlers start. They stay zero for a receiver.
+	canRaiseAttempts bool
+	canRaiseTimeout  bool
+	handlerTimeout   time.Duration
+	stopping         <-chan struct{}
+	companion        storehook.Companion[Delivery]
 
 	isStrict atomic.Bool // the group had StrictOrder when the run last read it
 	warnings sync.Map    // the type names and messages that have been logged

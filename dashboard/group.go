@@ -143,7 +143,7 @@ func describeSettings(g *rheo.GroupInfo) string {
 		formatDelay(c.MinRetryDelay), formatDelay(c.MaxRetryDelay))
 	if c.MaxAttempts > 0 {
 		text += " It becomes a dead letter after " + countOf(c.MaxAttempts, "attempt") +
-			", or sooner because of a policy, a rejection or a missing handler."
+			", unless its type has a policy, or sooner because of a rejection or a missing handler."
 	}
 	if c.Ordering == rheo.OrderingPartition {
 		text += " Each partition is handled in order."

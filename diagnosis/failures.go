@@ -177,7 +177,7 @@ func (d *diagnosis) describeFailing(failing []*rheo.PendingEvent) (intro, reason
 		return intro, reason
 	}
 	e := failing[0]
-	// We don't know how many attempts are left. A policy or a missing handler can end them before the group's
+	// We don't know how many attempts are left. A policy or a missing handler can replace the group's
 	// MaxAttempts, and the store records neither.
 	intro = fmt.Sprintf("Event %.60q failed on attempt %d", e.ID, e.Attempts)
 	if wait := e.Until.Sub(d.Now); e.Consumer == "" && wait >= time.Second && !d.isPaused(e) {

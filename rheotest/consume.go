@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -51,8 +53,7 @@ type Options struct {
 	// Interruption cancels the handler's context before it starts, with the same cause that a consumer would use.
 	// Optional.
 	Interruption Interruption
-	// HandlerTimeout is the consumer's HandlerTimeout. Raise it to test a [rheo.Policy] with a longer Timeout. Default:
-	// 15m.
+	// HandlerTimeout is the consumer's HandlerTimeout. Default: 15m.
 	HandlerTimeout time.Duration
 }
 
@@ -212,7 +213,7 @@ func ConsumeWith(tb testing.TB, group *rheo.Group, handler rheo.Handler, options
 	defer stop()
 	results := make(chan Result)
 	ended := make(chan struct{})
-	consumer := rheo.NewConsumer(group, recordResults(handler, readConfig(tb, group), func(r Result) {
+	c := rheo.NewConsumer(group, recordResults(handler, readConfig(tb, group), func(r Result) {
 		select {
 		case results <- r:
 		case <-ended:
@@ -222,7 +223,7 @@ func ConsumeWith(tb testing.TB, group *rheo.Group, handler rheo.Handler, options
 	go func() {
 		defer close(ended)
 		defer stop()
-		runErr = consumer.Run(ctx)
+		runErr = c.Run(ctx)
 	}()
 	all, err := collectResults(ctx, group, results)
 	stop()
@@ -307,7 +308,8 @@ func recordResults(handler rheo.Handler, config *rheo.GroupConfig, record func(R
 			result.JobResult = *cmp.Or(output.result.Load(), new(string))
 			result.JobProgress = *cmp.Or(output.progress.Load(), new(string))
 			result.Panicked = result.Panicked || v != nil
-			result.IsLastAttempt = config.MaxAttempts > 0 && d.Attempt >= config.MaxAttempts
+			limit := consumer.MaxAttemptsOf(rheohook.Jobs.LeaseOf(d))
+			result.IsLastAttempt = limit > 0 && d.Attempt >= limit && !config.StrictOrder
 			if config.StrictOrder && result.Outcome == store.Reject && result.Interruption != GivenUp {
 				result.Outcome = store.Retry
 			}

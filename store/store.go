@@ -31,6 +31,10 @@ type Capabilities struct {
 	StopsHandlers bool `json:"-"`
 	// KeepsProgress is true if the store supports [Settlement].Continues. Otherwise rheo.Continue rejects the event.
 	KeepsProgress bool `json:"-"`
+	// IgnoresMaxAttempts is true if the store only counts attempts, and never dead-letters an event because the group's
+	// MaxAttempts is reached. Consumers send [Reject] for a last attempt in either case, but otherwise a rheo.Policy
+	// cannot allow more attempts than the group does.
+	IgnoresMaxAttempts bool `json:"-"`
 	// KeepsOpen is true if a pending event still behaves normally after Trim removes it from the log. Such an event
 	// counts towards OldestUnfinished, can be replayed, and stays pending after a Seek to an earlier position. A store
 	// that sets KeepsOpen must also make Trim check [TrimRequest].Retention. If KeepsOpen is false, retention stops at
@@ -298,7 +302,7 @@ type Settlement struct {
 // Outcome is the result of handling an event.
 type Outcome string
 
-// The outcomes. Retry counts the attempt, and Release does not.
+// The outcomes. Retry counts the attempt, and Release does not. A consumer sends Reject after an event's last attempt.
 const (
 	Acknowledge Outcome = "acknowledge"
 	Retry       Outcome = "retry"

@@ -34,6 +34,9 @@ func (r *Run) IsBusy() bool {
 // IsDrain reports whether the run ends by itself.
 func (r *Run) IsDrain() bool { return r.drain != nil }
 
+// CallLimit returns the longest time that one of the run's current calls may take before it counts as hanging.
+func (r *Run) CallLimit() time.Duration { return r.Activity.LongestCallLimit(r.leases.List()) }
+
 // CallInterval returns the time between events under ConsumerOptions.RateLimit, or 0 if that isn't set.
 func (r *Run) CallInterval() time.Duration {
 	if r.rateLimit <= 0 {

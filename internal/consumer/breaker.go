@@ -46,7 +46,7 @@ type breakerOwner struct{ run *Run }
 func (o breakerOwner) DescribeGroup() circuits.Group {
 	config := o.run.config.Load()
 	group := circuits.Group{
-		MaxAttempts: config.MaxAttempts, MinRetryDelay: config.MinRetryDelay, MaxRetryDelay: config.MaxRetryDelay,
+		MaxAttempts: o.run.MaxAttempts(), MinRetryDelay: config.MinRetryDelay, MaxRetryDelay: config.MaxRetryDelay,
 		Failed: o.run.failedEvents.Load(), LimitsKeys: config.MaxPerKey > 0,
 	}
 	if config.Ordering == byPartition {

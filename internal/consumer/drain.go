@@ -186,7 +186,7 @@ func (d *Drain) noteSettled(s *lease.Settlement) {
 		d.counts.Finished++
 	case s.Decision.IsExcused:
 		d.beginRetryWait(s)
-	case makesDeadLetter(&s.Decision, s.Lease.Event.Attempt, d.owner.groupConfig().MaxAttempts):
+	case s.Decision.MakesDeadLetter():
 		d.counts.Finished++
 		d.counts.DeadLetters++
 	}

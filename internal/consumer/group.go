@@ -31,6 +31,7 @@ type groupState struct {
 	// breaker needs it, because each process sees only its share of the failures.
 	failedEvents atomic.Int64
 	isPaused     atomic.Bool // as of the last describeGroup or nonempty fetch
+	attempts     attemptLimit
 
 	// awaitConfig sets these before the first fetch.
 	groupID        string
@@ -108,6 +109,7 @@ func (r *Run) describeGroup(ctx context.Context) (GroupInfo, error) {
 	if err == nil {
 		r.slots.SetLimit(info.Config.MaxConcurrent, began)
 		r.isPaused.Store(info.Paused != "")
+		r.attempts.value.Store(int64(info.Config.MaxAttempts))
 	}
 	return info, err
 }

@@ -93,8 +93,8 @@ func (f *failures) isFailing() bool {
 // mayBeAtFault reports whether an earlier attempt at the event failed in this run, and a peer should try it next.
 //
 // A run without a recent success may be broken altogether. Any other run may still be unable to handle this kind of
-// event, so it hands over an event that keeps failing, for which the delay no longer matters much, and an event on its
-// last attempt.
+// event, so it hands over an event that keeps failing, for which the delay no longer matters much, and an event on the
+// group's last attempt.
 func (f *failures) mayBeAtFault(l *lease.Lease, maxAttempts int) bool {
 	if l.Event.Attempt <= 1 {
 		return false
@@ -173,7 +173,7 @@ func (r *Run) countPeers(ctx context.Context) int {
 
 // handOverRetries releases the batches whose first event a peer should retry, and returns the rest.
 func (r *Run) handOverRetries(ctx context.Context, batches [][]*lease.Lease) [][]*lease.Lease {
-	maxAttempts := r.config.Load().MaxAttempts
+	maxAttempts := r.MaxAttempts()
 	kept := batches[:0]
 	for _, batch := range batches {
 		first := batch[0]

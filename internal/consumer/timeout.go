@@ -64,13 +64,14 @@ func (w *worker) beginCall(cancel context.CancelCauseFunc, leases ...*lease.Leas
 	w.startTimer(w.call.timeout.after)
 }
 
-// SetTimeout implements [lease.Worker].
-func (w *worker) SetTimeout(l *lease.Lease, timeout time.Duration) {
+// ExtendTimeout implements [lease.Worker].
+func (w *worker) ExtendTimeout(l *lease.Lease, timeout time.Duration) {
+	const margin = time.Second // lets the policy cancel the handler first
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.call.state == inTime && slices.Contains(w.call.leases, l) {
-		w.call.timeout = &handlerTimeoutError{after: timeout}
-		w.startTimer(timeout)
+	if w.call.state == inTime && slices.Contains(w.call.leases, l) && time.Until(w.call.due) <= timeout {
+		w.call.timeout = &handlerTimeoutError{after: timeout, isOfPolicy: true}
+		w.startTimer(timeout + margin)
 	}
 }
 
@@ -161,11 +162,19 @@ func (r *Consumer) retryHanging(ctx context.Context, leases []*lease.Lease, time
 }
 
 // handlerTimeoutError cancels a handler's context when HandlerTimeout expires.
-type handlerTimeoutError struct{ after time.Duration }
+type handlerTimeoutError struct {
+	after      time.Duration
+	isOfPolicy bool
+}
 
 const handlerTimeoutPrefix = "the handler has worked longer than its HandlerTimeout of "
 
-func (e *handlerTimeoutError) Error() string { return handlerTimeoutPrefix + e.after.String() }
+func (e *handlerTimeoutError) Error() string {
+	if e.isOfPolicy {
+		return handlerTimeoutPrefix + e.after.String() + ", which comes from its Policy.Timeout"
+	}
+	return handlerTimeoutPrefix + e.after.String()
+}
 
 func (e *handlerTimeoutError) Unwrap() error { return context.DeadlineExceeded }
 

@@ -26,7 +26,7 @@ import (
 func (r *Run) BlocksUntilRejected(l *lease.Lease) bool {
 	config := r.config.Load()
 	blocksLater := config.Ordering == byPartition || config.Ordering == byKey && l.Key != ""
-	return blocksLater && config.MaxAttempts > 0
+	return blocksLater && r.MaxAttempts() > 0
 }
 
 // IsSelected reports whether the stored filter selects the event.
@@ -87,7 +87,7 @@ func (r *Run) settleUnwanted(ctx context.Context, l *lease.Lease) {
 		return
 	}
 	decision := decisionFor(r.Group.Refuse(ctx, l), l, r.config.Load())
-	if makesDeadLetter(&decision, l.Event.Attempt, r.MaxAttempts()) {
+	if decision.Outcome == store.Reject || decision.Outcome == store.Retry && l.IsOutOfAttempts(r.MaxAttempts()) {
 		_ = r.refreshFilter(ctx) // the type may just have been removed; if we can't tell, the refusal stands
 	}
 	if !decision.IsHandover && !r.IsSelected(l) {

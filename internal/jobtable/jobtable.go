@@ -38,7 +38,7 @@ type Conn interface {
 	Run(ctx context.Context, access Access, statements ...Statement) error
 	// FindStream returns ErrNotFound if there is no such stream.
 	FindStream(ctx context.Context, name string) (*Stream, error)
-	// RecordQueue adds a queue to the stream's settings. If they have it, it only stores a RaisedTo that is set.
+	// RecordQueue adds a queue to the stream's settings, unless they have it.
 	RecordQueue(ctx context.Context, stream string, queue Queue) error
 }
 
@@ -153,17 +153,7 @@ func NameClass(queue, priority string) string { return queue + classSeparator + 
 
 // Queue is a group whose jobs are in a table. It converts to rheo.JobTable.
 type Queue struct {
-	Name       string `json:"name"` // the table's
-	Group      string `json:"group"`
-	ClassOf    string `json:"class_of,omitempty"`
-	RaisedFrom int    `json:"raised_from,omitempty"`
-	RaisedTo   int    `json:"raised_to,omitempty"`
-}
-
-// IsRaising reports whether a raised limit is being raised further, so that the group may have the old value or the new one.
-func (q *Queue) IsRaising() bool { return q.RaisedFrom != 0 && q.RaisedTo == q.RaisedFrom }
-
-// HasRaised reports whether the group's current MaxAttempts comes from a policy, in which case RaisedFrom is its own.
-func (q *Queue) HasRaised(maxAttempts int) bool {
-	return q.IsRaising() || q.RaisedFrom != 0 && q.RaisedTo == maxAttempts
+	Name    string `json:"name"` // the table's
+	Group   string `json:"group"`
+	ClassOf string `json:"class_of,omitempty"`
 }

@@ -45,8 +45,6 @@ type Funcs[Client, Store, Group, GroupInfo, Delivery, PendingEvent, DeadLetter, 
 	// FindTrial chooses one of an ordered group's dead letters that a redrive would not leave. If it would leave them all,
 	// the error is that of the redrive.
 	FindTrial func(g *Group, ctx context.Context, letters ...DeadLetter) (store.Place, error)
-	// RaiseAttempts sets the MaxAttempts of the group that info describes, on behalf of a job's policy.
-	RaiseAttempts func(g *Group, ctx context.Context, info *GroupInfo, limit int) error
 
 	// SimulateProcess makes a client behave as if it were in a separate process. Only tests use it.
 	SimulateProcess func(c *Client)

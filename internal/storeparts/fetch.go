@@ -116,21 +116,20 @@ func (f *Fetch) newClaimRequest(log PartitionLog) ledger.Claim {
 		keys = &ledger.Keys{Of: log.Keys.find, Limit: f.group.MaxPerKey, Late: log.LateKeys}
 	}
 	return ledger.Claim{
-		ID:          f.claim,
-		Consumer:    f.request.Consumer,
-		Now:         f.now.UnixMicro(),
-		Expires:     f.Expires().UnixMicro(),
-		Max:         f.countLeasable(),
-		First:       log.First,
-		High:        log.Last,
-		Selection:   log.Selection,
-		MaxAttempts: f.group.MaxAttempts,
-		MaxRuns:     cmp.Or(f.group.MaxRuns, ledger.DefaultMaxRuns),
-		Ordered:     f.group.Ordered,
-		Alone:       f.request.Alone,
-		Keys:        keys,
-		TakesTurns:  true,
-		OpenFirst:   f.request.OpenFirst,
+		ID:         f.claim,
+		Consumer:   f.request.Consumer,
+		Now:        f.now.UnixMicro(),
+		Expires:    f.Expires().UnixMicro(),
+		Max:        f.countLeasable(),
+		First:      log.First,
+		High:       log.Last,
+		Selection:  log.Selection,
+		MaxRuns:    cmp.Or(f.group.MaxRuns, ledger.DefaultMaxRuns),
+		Ordered:    f.group.Ordered,
+		Alone:      f.request.Alone,
+		Keys:       keys,
+		TakesTurns: true,
+		OpenFirst:  f.request.OpenFirst,
 	}
 }
 

@@ -7,25 +7,23 @@ import (
 
 // Group contains the group settings that this package's plans need.
 type Group struct {
-	Name        string
-	Partitions  int // the stream's partition count
-	MaxAttempts int
-	Ordered     bool // the events of each partition are handled in order
-	KeyOrdered  bool // the events of each key are handled in order
-	MaxPerKey   int  // the maximum number of leases per key; 0 means no limit
-	MaxRuns     int  // the maximum number of runs in a ledger; 0 means ledger.DefaultMaxRuns
+	Name       string
+	Partitions int  // the stream's partition count
+	Ordered    bool // the events of each partition are handled in order
+	KeyOrdered bool // the events of each key are handled in order
+	MaxPerKey  int  // the maximum number of leases per key; 0 means no limit
+	MaxRuns    int  // the maximum number of runs in a ledger; 0 means ledger.DefaultMaxRuns
 }
 
 // NewGroup returns the settings for a group whose stream has the given number of partitions.
 func NewGroup(name string, partitions int, c rheo.GroupConfig) Group {
 	return Group{
-		Name:        name,
-		Partitions:  partitions,
-		MaxAttempts: c.MaxAttempts,
-		Ordered:     c.Ordering == rheo.OrderingPartition,
-		KeyOrdered:  c.Ordering == rheo.OrderingKey,
-		MaxPerKey:   c.MaxPerKey,
-		MaxRuns:     ledger.DefaultMaxRuns,
+		Name:       name,
+		Partitions: partitions,
+		Ordered:    c.Ordering == rheo.OrderingPartition,
+		KeyOrdered: c.Ordering == rheo.OrderingKey,
+		MaxPerKey:  c.MaxPerKey,
+		MaxRuns:    ledger.DefaultMaxRuns,
 	}
 }
 

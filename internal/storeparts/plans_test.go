@@ -14,7 +14,7 @@ import (
 
 var (
 	now   = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
-	group = storeparts.Group{Partitions: 3, MaxAttempts: 3}
+	group = storeparts.Group{Partitions: 3}
 )
 
 // fetchEvents fetches the first n events of a partition that has ten.
@@ -92,7 +92,7 @@ func TestSettleFindsEventByLease(t *testing.T) {
 	if got := settle.Partitions(); !slices.Equal(got, []int{1}) {
 		t.Fatalf("partitions %v", got)
 	}
-	if dead, changed := settle.Apply(1, l, 3); len(dead) > 0 || !changed {
+	if dead, changed := settle.Apply(1, l); len(dead) > 0 || !changed {
 		t.Errorf("dead %v, changed %t", dead, changed)
 	}
 	for i, err := range settle.Results() {
@@ -116,7 +116,7 @@ func TestPlansCanBeAppliedAgain(t *testing.T) {
 	renew := storeparts.NewRenew(store.RenewRequest{Leases: []store.Lease{d[0].Lease, d[1].Lease}, LeaseDuration: time.Hour}, group, now)
 
 	finished := ledger.New(10)
-	if _, changed := settle.Apply(0, finished, 3); changed || !errors.Is(settle.Results()[0], rheo.ErrStaleLease) {
+	if _, changed := settle.Apply(0, finished); changed || !errors.Is(settle.Results()[0], rheo.ErrStaleLease) {
 		t.Errorf("a settle after all events were finished: %v", settle.Results())
 	}
 	if renew.Apply(0, finished) || !errors.Is(renew.Results()[1], rheo.ErrStaleLease) {
@@ -128,7 +128,7 @@ func TestPlansCanBeAppliedAgain(t *testing.T) {
 	if n := l.Count(now.Add(time.Hour - 1).UnixMicro()).InFlight; n != 2 {
 		t.Errorf("%d events are in flight before the leases end, want 2", n)
 	}
-	dead, changed := settle.Apply(0, l, 3)
+	dead, changed := settle.Apply(0, l)
 	if !changed || settle.Results()[0] != nil || len(dead) != 1 || dead[0].Reason != "no" {
 		t.Errorf("a settle: %v, dead %v", settle.Results(), dead)
 	}

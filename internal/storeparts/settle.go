@@ -121,9 +121,9 @@ func (s *Settle) Earlier(partition int) (earlier []ledger.Ref) {
 
 // Apply applies the settlements to a partition's ledger. If the ledger changed, write it together with a dead
 // letter for each event in dead.
-func (s *Settle) Apply(partition int, l *ledger.Ledger, maxAttempts int) (dead []ledger.Dead, changed bool) {
+func (s *Settle) Apply(partition int, l *ledger.Ledger) (dead []ledger.Dead, changed bool) {
 	part := s.findPart(partition, nil)
-	settled := l.Settle(part.batch, maxAttempts)
+	settled := l.Settle(part.batch)
 	for i, held := range settled.Held {
 		if held {
 			s.results[part.items[i]] = nil

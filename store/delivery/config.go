@@ -16,8 +16,7 @@ import (
 // This file decodes and caches a group's configuration, which the store sends as JSON when a Query asks for it.
 //
 // An operator can change the configuration at any time, so the cached copy may be stale. A call that depends on it must
-// either reread it (Query.WithConfig) or have the store check it during the write (Write.Config); see
-// TestSettleFollowsMaxAttempts.
+// either reread it (Query.WithConfig) or have the store check it during the write (Write.Config).
 
 // A config is a decoded group configuration. It is immutable, so calls can share it without a lock.
 type config struct {

@@ -116,7 +116,7 @@ func (b *batch) endLeases(current *Change, asked []Range) loss {
 		}
 		acks = append(acks, ledger.Settlement{Ref: ledger.Ref{Sequence: sequence, Claim: b.plan.Claim()}, Outcome: ledger.Ack})
 	}
-	for i, wasStillLeased := range current.Ledger.Settle(acks, 0).Held {
+	for i, wasStillLeased := range current.Ledger.Settle(acks).Held {
 		if !wasStillLeased {
 			continue
 		}

@@ -43,9 +43,6 @@ func (g *Group) settleLeases(ctx context.Context, r store.SettleRequest, flush d
 	for i := range r.Settlements {
 		s := &r.Settlements[i]
 		settlement.addLease(&s.Lease)
-		if s.Outcome == store.Retry {
-			settlement.query.WithConfig = true // for MaxAttempts
-		}
 		if s.InTx && s.Outcome != store.Acknowledge {
 			settlement.query.TakesLeases = true // stops the handler's transaction from committing if it is still open
 		}
@@ -55,7 +52,7 @@ func (g *Group) settleLeases(ctx context.Context, r store.SettleRequest, flush d
 		s.write.FlushLater = flush == flushLater
 		s.write.Wakes = wakes
 		for _, c := range s.ledgers {
-			dead, isChanged := plan.Apply(c.Partition, c.Ledger, s.config.settings.MaxAttempts)
+			dead, isChanged := plan.Apply(c.Partition, c.Ledger)
 			c.Rejected = dead
 			c.isChanged = c.isChanged || isChanged
 		}

@@ -289,7 +289,7 @@ func NewChange(r Row) (c *Change, err error) {
 		for i, note := range r.Notes {
 			acks[i] = ledger.Settlement{Ref: note.Ref, Outcome: ledger.Ack}
 		}
-		r.Ledger.Settle(acks, 0)
+		r.Ledger.Settle(acks)
 	}
 	return &Change{Row: r, NewVersion: storeparts.RandomVersion(), isChanged: len(r.Notes) > 0}, nil
 }

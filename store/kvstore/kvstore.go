@@ -121,11 +121,12 @@ func (k *kvStore) Capabilities() store.Capabilities {
 		Guarantees: store.Guarantees{Durable: k.options.Durable, Shared: k.options.Shared, AtomicAppend: true},
 		Mechanisms: []string{"serializable transactions"},
 
-		RecordsChanges: true,
-		WakesHeld:      true,
-		StopsHandlers:  true,
-		KeepsProgress:  true,
-		KeepsOpen:      true,
+		RecordsChanges:     true,
+		WakesHeld:          true,
+		StopsHandlers:      true,
+		KeepsProgress:      true,
+		IgnoresMaxAttempts: true,
+		KeepsOpen:          true,
 	}
 }
 

@@ -12,12 +12,12 @@ func claimAndSettle(l *ledger.Ledger, batch []ledger.Settlement) func() {
 	id := uint64(1 << 40)
 	return func() {
 		id++
-		got := l.Claim(ledger.Claim{ID: id, Consumer: "w", Expires: 10, Max: len(batch), High: 1 << 60, MaxAttempts: 5})
+		got := l.Claim(ledger.Claim{ID: id, Consumer: "w", Expires: 10, Max: len(batch), High: 1 << 60})
 		first := got.Spans[0].From
 		for i := range batch {
 			batch[i] = ledger.Settlement{Ref: ledger.Ref{Sequence: first + int64(i), Claim: id}, Outcome: ledger.Ack}
 		}
-		l.Settle(batch, 5)
+		l.Settle(batch)
 	}
 }
 
@@ -41,7 +41,7 @@ func BenchmarkClaim(b *testing.B) {
 	for _, runs := range []int{0, 20_000} {
 		b.Run(fmt.Sprintf("held=%d", runs), func(b *testing.B) {
 			l := singles(runs)
-			c := ledger.Claim{ID: 1 << 40, Consumer: "w", Expires: 1000, Max: 1, High: 1 << 60, MaxAttempts: 5}
+			c := ledger.Claim{ID: 1 << 40, Consumer: "w", Expires: 1000, Max: 1, High: 1 << 60}
 			b.ReportAllocs()
 			for b.Loop() {
 				l.Claim(c)
@@ -56,7 +56,7 @@ func BenchmarkRedeliver(b *testing.B) {
 	id := uint64(5000)
 	b.ReportAllocs()
 	for b.Loop() {
-		l.Settle([]ledger.Settlement{{Ref: ledger.Ref{Sequence: 5000, Claim: id}, Outcome: ledger.Nack}}, 0)
+		l.Settle([]ledger.Settlement{{Ref: ledger.Ref{Sequence: 5000, Claim: id}, Outcome: ledger.Nack}})
 		id++
 		l.Claim(ledger.Claim{ID: id, Consumer: "w", Expires: 1 << 40, Max: 1})
 	}
@@ -70,7 +70,7 @@ func BenchmarkSettleScattered(b *testing.B) {
 			batch := acksOfSingles(sequence(50, 10_000, 10_000/size)...)
 			b.ReportAllocs()
 			for b.Loop() {
-				l.Settle(batch, 5)
+				l.Settle(batch)
 				for _, item := range batch {
 					spans := []ledger.Span{{From: item.Sequence, To: item.Sequence, Attempt: 1}}
 					_ = l.Restore(ledger.Record{Claim: item.Claim, Consumer: "w", Expires: 1 << 40, Spans: spans, After: item.Sequence})
@@ -92,7 +92,7 @@ func BenchmarkSettleShuffled(b *testing.B) {
 		for i := range batch {
 			batch[i] = ledger.Settlement{Ref: ledger.Ref{Sequence: got.Spans[0].To - int64(i), Claim: id}, Outcome: ledger.Ack}
 		}
-		l.Settle(batch, 5)
+		l.Settle(batch)
 	}
 }
 
@@ -104,14 +104,14 @@ func BenchmarkSettleInKeyOrder(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		id++
-		got := l.Claim(ledger.Claim{ID: id, Consumer: "w", Expires: 10, Max: len(batch), High: 1 << 60, MaxAttempts: 5})
+		got := l.Claim(ledger.Claim{ID: id, Consumer: "w", Expires: 10, Max: len(batch), High: 1 << 60})
 		var previous int64
 		for i := range batch {
 			ref := ledger.Ref{Sequence: got.Spans[0].From + int64(i), Claim: id}
 			batch[i] = ledger.Settlement{Ref: ref, Outcome: ledger.Ack, After: previous}
 			previous = ref.Sequence
 		}
-		l.Settle(batch, 5)
+		l.Settle(batch)
 	}
 }
 

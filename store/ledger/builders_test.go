@@ -7,7 +7,7 @@ import "github.com/rheo-go/rheo/store/ledger"
 func holes(n int64) *ledger.Ledger {
 	l := ledger.New(0)
 	l.Claim(claim(1, 0, int(2*n), high(2*n)))
-	l.Settle(ack(1, sequence(2, 2*n, 2)...), 3)
+	l.Settle(ack(1, sequence(2, 2*n, 2)...))
 	return l
 }
 
@@ -41,11 +41,11 @@ func mixed(n int64) *ledger.Ledger {
 		now += 1234
 		c := ledger.Claim{
 			ID: id * 0x9E3779B97F4A7C15, Consumer: consumers[id%3], Now: now, Expires: now + 30_000_000,
-			Max: 100, High: 1 << 60, MaxAttempts: 5,
+			Max: 100, High: 1 << 60,
 		}
 		span := l.Claim(c).Spans[0]
-		l.Settle(ack(c.ID, sequence(span.From, span.To, 2)...), 5)
-		l.Settle(nack(now+60_000_000, "dial tcp: connection refused", c.ID, sequence(span.From+1, span.To, 10)...), 5)
+		l.Settle(ack(c.ID, sequence(span.From, span.To, 2)...))
+		l.Settle(nack(now+60_000_000, "dial tcp: connection refused", c.ID, sequence(span.From+1, span.To, 10)...))
 		l.Renew(refs(c.ID, sequence(span.From+3, span.To, 10)...), now+45_000_000)
 	}
 	return l

@@ -1,9 +1,6 @@
 package ledger
 
-import (
-	"cmp"
-	"math"
-)
+import "math"
 
 // This file is the first step of a claim (claim.go), which walks through the runs (ranges of unfinished events in one
 // state) and redelivers those that are due.
@@ -22,13 +19,10 @@ import (
 // must write with it. The next Claim continues with the rest.
 const MaxDeadPerClaim = 1000
 
-// pgstore's choose_open.sql duplicates both of these strings, and redisstore's fetch_due.lua duplicates the first.
+// pgstore's choose_open.sql and redisstore's fetch_due.lua duplicate this string.
 
-// The default reasons for dead letters that have no error of their own.
-const (
-	ReasonProcessEnded   = "its process ended each time it was handled"
-	ReasonNoAttemptsLeft = "no attempts left"
-)
+// ReasonProcessEnded is the reason of a poison message's dead letter.
+const ReasonProcessEnded = "its process ended each time it was handled"
 
 // highestAttempt caps the attempt counter. The decoder rejects anything higher.
 const highestAttempt = math.MaxInt32
@@ -120,8 +114,6 @@ func (c *Claim) chooseAction(run *Run) (chosen action, rejectReason string) {
 		return actionReject, ReasonGivenUp
 	case run.Strikes >= MaxStrikes:
 		return actionReject, ReasonProcessEnded
-	case !hasAttemptsLeft(run, c.MaxAttempts):
-		return actionReject, cmp.Or(run.Reason, ReasonNoAttemptsLeft)
 	case run.isSuspect() && !c.Alone:
 		return actionHide, ""
 	case !run.isSuspect() && c.Alone:
@@ -139,11 +131,6 @@ func (c *claimer) wouldHide(run Run) bool {
 	}
 	chosen, _ := c.request.chooseAction(&run)
 	return chosen == actionHide
-}
-
-// hasAttemptsLeft reports whether another attempt may follow run.Attempt. A maxAttempts below 1 means no limit.
-func hasAttemptsLeft(run *Run, maxAttempts int) bool {
-	return maxAttempts < 1 || run.Attempt < maxAttempts
 }
 
 // takeRun applies chooseAction to the editor's current run, up to last or as far as the claim's limits allow, and

@@ -21,16 +21,13 @@ type Claim struct {
 	// Selection lists the new events that match the group's filter. It is nil if the group has no filter.
 	Selection *Selection
 
-	// MaxAttempts is how many times an event may fail. A value below 1 means no limit.
-	MaxAttempts int
-
 	// MaxRuns holds back new events while the ledger has at least this many runs (ranges of open events in the same
 	// state). Open events are still redelivered, so the number can fall again. A value below 1 means no limit.
 	MaxRuns int
 
 	// Ordered delivers the partition in order, with one batch in flight at a time. Claim does nothing while any lease
 	// is valid. Otherwise it leases open events in order and stops at the first that is not due, dead-lettering any
-	// that have used up their attempts along the way.
+	// poison messages along the way.
 	Ordered bool
 
 	// Alone makes Claim return one suspect (see [MaxStrikes]) and nothing else. Without it, Claim returns no suspects.

@@ -89,7 +89,7 @@ func TestClaimWithoutAttemptBoundNeverRejects(t *testing.T) {
 	for i := range 50 {
 		got := l.Claim(claim(uint64(i), 0, 1, high(1), maxAttempts(0)))
 		same(t, got, ledger.Claimed{Spans: []ledger.Span{{From: 1, To: 1, Attempt: i + 1}}})
-		same(t, l.Settle(nack(0, "", uint64(i), 1), 0), ledger.Settled{Held: []bool{true}})
+		same(t, l.Settle(nack(0, "", uint64(i), 1)), ledger.Settled{Held: []bool{true}})
 	}
 }
 
@@ -99,7 +99,7 @@ func TestAttemptsStopCountingBeforeTheyOverflow(t *testing.T) {
 	if err := l.Restore(ledger.Record{Claim: 1, Consumer: "w", Spans: []ledger.Span{{From: 1, To: 1, Attempt: math.MaxInt32}}, After: 1}); err != nil {
 		t.Fatal(err)
 	}
-	l.Settle(nack(0, "", 1, 1), 0)
+	l.Settle(nack(0, "", 1, 1))
 	got := l.Claim(claim(2, 0, 1, maxAttempts(0)))
 	same(t, got.Spans, []ledger.Span{{From: 1, To: 1, Attempt: math.MaxInt32}})
 }
@@ -113,7 +113,7 @@ func TestClaimRejectsABoundedNumberAtOnce(t *testing.T) {
 			l := ledger.New(0)
 			last := func(c *ledger.Claim) { c.High, c.MaxAttempts = 3000, 1 }
 			l.Claim(claim(1, 0, 1200, last, ordering))
-			l.Settle(nack(0, "boom", 1, sequence(1, 1200, 1)...), 2)
+			l.Settle(nack(0, "boom", 1, sequence(1, 1200, 1)...))
 			l.Reopen(600, 600) // one that still has its attempt
 			got := l.Claim(claim(2, 10, 5, last, ordering))
 			dead := []ledger.Dead{

@@ -47,11 +47,11 @@ func (p *turnPlan) allowsThrough(c *Claim, run *Run) (last int64, isAllowed bool
 	return min(run.To, chosen.To), isChosen
 }
 
-// isDelayed reports whether a run was retried or released with a delay. Possible poison messages and events with no
-// attempts left don't count, because an ordinary claim won't lease them.
+// isDelayed reports whether a run was retried or released with a delay. Possible poison messages don't count,
+// because an ordinary claim won't lease them.
 func (c *Claim) isDelayed(run *Run) bool {
 	hasDelay := run.State == Available && run.At > dueAtOnce
-	return hasDelay && !run.isSuspect() && hasAttemptsLeft(run, c.MaxAttempts)
+	return hasDelay && !run.isSuspect()
 }
 
 // needsTurns reports whether so many events are delayed that the claim needs a fairness plan.

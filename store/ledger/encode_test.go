@@ -41,13 +41,13 @@ func specimens() map[string]*ledger.Ledger {
 	extremes := ledger.New(math.MaxInt64 - 3)
 	extremes.Claim(ledger.Claim{ID: math.MaxUint64, Now: math.MinInt64, Expires: math.MinInt64, Max: 1, High: math.MaxInt64})
 	extremes.Claim(ledger.Claim{ID: 0, Now: math.MinInt64, Expires: math.MaxInt64, Max: 2, High: math.MaxInt64})
-	extremes.Settle(nack(math.MaxInt64, strings.Repeat("long ", 1000), 0, math.MaxInt64), 0)
+	extremes.Settle(nack(math.MaxInt64, strings.Repeat("long ", 1000), 0, math.MaxInt64))
 
 	failed := ledger.New(0)
 	for i := range int64(30) {
 		failed.Claim(claim(uint64(i+1), i, 10))
 		reason := strings.Repeat("x", int(i%20))
-		failed.Settle(nack(i*i-10, reason, uint64(i+1), sequence(1, failed.Cursor(), 3)...), 3)
+		failed.Settle(nack(i*i-10, reason, uint64(i+1), sequence(1, failed.Cursor(), 3)...))
 	}
 	return map[string]*ledger.Ledger{
 		"new": ledger.New(0), "acked": ledger.New(1_000_000), "holes": holes(5), "singles": singles(100),
@@ -288,7 +288,7 @@ func FuzzDecode(f *testing.F) {
 			t.Fatalf("accepted\n%x and encoded\n%x", data, again)
 		}
 		l.Claim(claim(1, math.MaxInt64, 3, high(math.MaxInt64)))
-		l.Settle(ack(1, sequence(1, 50, 1)...), 3)
+		l.Settle(ack(1, sequence(1, 50, 1)...))
 		if err := ledger.Check(&l); err != nil {
 			t.Fatal(err)
 		}

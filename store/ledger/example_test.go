@@ -9,7 +9,7 @@ import (
 // Of five fetched events, four are acknowledged. The fifth fails, and is redelivered once its delay has elapsed.
 func Example() {
 	l := ledger.New(0)
-	fetched := l.Claim(ledger.Claim{ID: 1, Consumer: "worker", Now: 100, Expires: 130, Max: 5, High: 5, MaxAttempts: 3})
+	fetched := l.Claim(ledger.Claim{ID: 1, Consumer: "worker", Now: 100, Expires: 130, Max: 5, High: 5})
 	fmt.Println("fetched:", fetched.Spans)
 
 	var batch []ledger.Settlement
@@ -20,12 +20,12 @@ func Example() {
 		}
 		batch = append(batch, item)
 	}
-	fmt.Println("held:", l.Settle(batch, 3).Held)
+	fmt.Println("held:", l.Settle(batch).Held)
 	for run := range l.All() {
 		fmt.Printf("frontier %d, cursor %d, open: %+v\n", l.Frontier(), l.Cursor(), run)
 	}
 
-	again := l.Claim(ledger.Claim{ID: 2, Consumer: "worker", Now: 160, Expires: 190, Max: 5, High: 5, MaxAttempts: 3})
+	again := l.Claim(ledger.Claim{ID: 2, Consumer: "worker", Now: 160, Expires: 190, Max: 5, High: 5})
 	fmt.Println("fetched:", again.Spans)
 	// Output:
 	// fetched: [{1 5 1  0 false false false}]
@@ -38,8 +38,8 @@ func Example() {
 // changes nothing.
 func ExampleLedger_Settle() {
 	l := ledger.New(0)
-	l.Claim(ledger.Claim{ID: 1, Consumer: "slow", Now: 100, Expires: 130, Max: 1, High: 1, MaxAttempts: 3})
-	l.Claim(ledger.Claim{ID: 2, Consumer: "quick", Now: 130, Expires: 160, Max: 1, High: 1, MaxAttempts: 3})
+	l.Claim(ledger.Claim{ID: 1, Consumer: "slow", Now: 100, Expires: 130, Max: 1, High: 1})
+	l.Claim(ledger.Claim{ID: 2, Consumer: "quick", Now: 130, Expires: 160, Max: 1, High: 1})
 
 	settled := l.Settle([]ledger.Settlement{
 		{Ref: ledger.Ref{Sequence: 1, Claim: 1}, Outcome: ledger.Ack},

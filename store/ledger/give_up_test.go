@@ -72,7 +72,7 @@ func TestGivenUpEventEndsAsOneDeadLetter(t *testing.T) {
 				}
 			default:
 				item := Settlement{Ref: ref, Outcome: Ack + Outcome(random.IntN(4)), Continues: random.IntN(2) == 0}
-				settled := l.Settle([]Settlement{item}, 0)
+				settled := l.Settle([]Settlement{item})
 				if wasGivenUp && item.Outcome == Ack && settled.Held[0] {
 					t.Fatalf("seed %d: event %d was acknowledged after it was given up", seed, ref.Sequence)
 				}

@@ -19,8 +19,8 @@ func TestLateKeys(t *testing.T) {
 		for id := range uint64(3) {
 			for _, span := range known.Claim(claim(id+1, 0, 1+rng.IntN(20), withKeys)).Spans {
 				middle := (span.From + span.To) / 2
-				known.Settle(ack(id+1, sequence(span.From, middle, 2)...), 3)
-				known.Settle(nack(int64(rng.IntN(3)), "no", id+1, sequence(middle+1, span.To, 3)...), 3)
+				known.Settle(ack(id+1, sequence(span.From, middle, 2)...))
+				known.Settle(nack(int64(rng.IntN(3)), "no", id+1, sequence(middle+1, span.To, 3)...))
 			}
 		}
 		late := known.Clone()
@@ -31,7 +31,7 @@ func TestLateKeys(t *testing.T) {
 		for _, span := range claimed.Spans {
 			for s := span.From; s <= span.To; s++ {
 				if !claimed.LateKeys.MayKeep(s, keyAt(s)) {
-					late.Settle(release(9, s), 3)
+					late.Settle(release(9, s))
 					released++
 				}
 			}

@@ -225,7 +225,7 @@ func (w *world) settle() {
 	}
 	maxAttempts := w.pick(0, 4)
 	w.did("settle %v (%d)", batch, maxAttempts)
-	w.same("settled", w.ledger.Settle(batch, maxAttempts), w.model.settle(batch, maxAttempts))
+	w.same("settled", w.ledger.Settle(batch), w.model.settle(batch, maxAttempts))
 }
 
 func (w *world) settlement() ledger.Settlement {
@@ -352,7 +352,7 @@ func (w *world) clone() {
 	w.did("clone")
 	original := w.ledger
 	w.ledger = original.Clone()
-	original.Settle(ack(w.anyClaim(), sequence(1, original.Cursor(), 3)...), 1)
+	original.Settle(ack(w.anyClaim(), sequence(1, original.Cursor(), 3)...))
 	original.Reopen(1, original.Cursor()/2)
 }
 

@@ -32,8 +32,8 @@ type Outcome uint8
 const (
 	// Ack finishes the event as successfully handled.
 	Ack Outcome = iota + 1
-	// Nack makes the event available again at NotBefore. On the last attempt, it rejects the event. Nack clears the
-	// strikes, because the process survived.
+	// Nack makes the event available again at NotBefore. It counts the attempt, and clears the strikes because the
+	// process survived.
 	Nack
 	// Reject finishes the event as a dead letter.
 	Reject
@@ -91,20 +91,16 @@ type Settled struct {
 // the other items and reports them as not Held. Held is also false if an earlier item settled the same delivery, if the
 // outcome is unknown, or if the item is in Early or GivenUp; see [Settled].
 //
-// A Nack on or after attempt maxAttempts rejects the event with the Nack's reason. A maxAttempts below 1 means no
-// limit.
-//
 // The batch may be in any order, though ascending order is fastest. Consecutive items with the same claim and outcome
 // cost little more than a single item.
-func (l *Ledger) Settle(batch []Settlement, maxAttempts int) Settled {
+func (l *Ledger) Settle(batch []Settlement) Settled {
 	order := sortBatch(len(batch), func(i int) int64 { return batch[i].Sequence })
 	early := l.findEarly(batch, order) // must run before the ledger changes
 	s := settler{
-		editor:      l.runs.newEditor(),
-		batch:       withoutOutcomes(batch, early),
-		order:       order,
-		maxAttempts: maxAttempts,
-		result:      Settled{Held: make([]bool, len(batch)), Early: early},
+		editor: l.runs.newEditor(),
+		batch:  withoutOutcomes(batch, early),
+		order:  order,
+		result: Settled{Held: make([]bool, len(batch)), Early: early},
 	}
 	for position := 0; position < len(batch); {
 		position = s.settleFrom(position)
@@ -127,11 +123,10 @@ func withoutOutcomes(batch []Settlement, indexes []int) []Settlement {
 }
 
 type settler struct {
-	editor      editor
-	batch       []Settlement
-	order       batchOrder // the editor only moves forward, so items are processed in sequence order
-	maxAttempts int
-	result      Settled
+	editor editor
+	batch  []Settlement
+	order  batchOrder // the editor only moves forward, so items are processed in sequence order
+	result Settled
 }
 
 // settleFrom settles the item at the given position in s.order, together with any following items that settle
@@ -185,9 +180,9 @@ func (s *settler) applyOutcome(item *Settlement, last int64) {
 		e.replaceThrough(last, Run{State: Available, Attempt: failedAttempts, At: item.NotBefore, Reason: item.Reason})
 	case item.Outcome == Release:
 		e.replaceThrough(last, Run{State: Available, Attempt: failedAttempts, At: item.NotBefore, Reason: run.Reason, Strikes: run.Strikes})
-	case item.Outcome == Nack && hasAttemptsLeft(run, s.maxAttempts):
+	case item.Outcome == Nack:
 		e.replaceThrough(last, Run{State: Available, Attempt: run.Attempt, At: item.NotBefore, Reason: item.Reason})
-	default: // Reject, or Nack on the last attempt
+	default: // Reject
 		s.reject(last, item.Reason)
 	}
 }

@@ -30,7 +30,7 @@ func TestSettleOutcomes(t *testing.T) {
 			l.Claim(claim(1, 0, 3, high(3)))
 			held(t, l, nack(0, "", 1, 1, 2, 3))
 			l.Claim(claim(2, 10, 3, high(3)))
-			settled := l.Settle(c.batch, 3)
+			settled := l.Settle(c.batch)
 			same(t, slices.Contains(settled.Held, false), false)
 			same(t, settled.Dead, c.dead)
 			want(t, l, c.state)
@@ -42,7 +42,7 @@ func TestNackOfTheLastAttemptRejects(t *testing.T) {
 	t.Parallel()
 	l := ledger.New(0)
 	l.Claim(claim(1, 0, 3))
-	settled := l.Settle(nack(99, "boom", 1, 1, 2), 1)
+	settled := l.Settle(nack(99, "boom", 1, 1, 2))
 	same(t, settled, ledger.Settled{
 		Held: []bool{true, true},
 		Dead: []ledger.Dead{{From: 1, To: 2, Attempts: 1, Reason: "boom"}},
@@ -81,7 +81,7 @@ func TestSettleHoldsOnlyWhatIsLeasedUnderTheClaim(t *testing.T) {
 		}
 		want(t, l, before)
 	}
-	same(t, l.Settle(nil, 3), ledger.Settled{Held: []bool{}})
+	same(t, l.Settle(nil), ledger.Settled{Held: []bool{}})
 	same(t, held(t, l, ack(9, 3), ack(1, 3)), []bool{false, true}) // neither drags the other
 }
 

@@ -55,7 +55,7 @@ func same[T any](t *testing.T, got, want T) {
 // claim is a Claim by w at time now, for ten time units, of events up to 100;
 // each change is applied to it.
 func claim(id uint64, now int64, n int, changes ...func(*ledger.Claim)) ledger.Claim {
-	c := ledger.Claim{ID: id, Consumer: "w", Now: now, Expires: now + 10, Max: n, High: 100, MaxAttempts: 3}
+	c := ledger.Claim{ID: id, Consumer: "w", Now: now, Expires: now + 10, Max: n, High: 100}
 	for _, change := range changes {
 		change(&c)
 	}
@@ -124,7 +124,7 @@ func sequence(from, to, step int64) []int64 {
 // held settles and returns which were held, failing the test at dead letters.
 func held(t *testing.T, l *ledger.Ledger, batches ...[]ledger.Settlement) []bool {
 	t.Helper()
-	settled := l.Settle(slices.Concat(batches...), 3)
+	settled := l.Settle(slices.Concat(batches...))
 	if settled.Dead != nil {
 		t.Errorf("unexpected dead letters: %+v", settled.Dead)
 	}

@@ -50,7 +50,7 @@ func TestSettlingCostsWhatItChanges(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			l := singles(n)
-			work := workOf(l, func() { l.Settle(acksOfSingles(c.sequences...), 3) })
+			work := workOf(l, func() { l.Settle(acksOfSingles(c.sequences...)) })
 			same(t, l.Len(), n-len(c.sequences))
 			if work > c.limit {
 				t.Errorf("work %d, limit %d", work, c.limit)

@@ -91,12 +91,13 @@ func (m *memStore) Capabilities() store.Capabilities {
 		Guarantees: store.Guarantees{AtomicAppend: true},
 		Mechanisms: []string{"notifications"},
 
-		RecordsChanges: true,
-		WakesHeld:      true,
-		StopsHandlers:  true,
-		KeepsProgress:  true,
-		KeepsOpen:      true,
-		MarksErased:    true,
+		RecordsChanges:     true,
+		WakesHeld:          true,
+		StopsHandlers:      true,
+		KeepsProgress:      true,
+		IgnoresMaxAttempts: true,
+		KeepsOpen:          true,
+		MarksErased:        true,
 	}
 }
 

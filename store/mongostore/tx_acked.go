@@ -90,7 +90,7 @@ func (t *txStore) checkLeases(outside, inTx context.Context, g *group, settle *s
 				l.Finish([]ledger.Range{{From: ref.Sequence, To: ref.Sequence}})
 			}
 		}
-		settle.Apply(d.Partition, l, 0)
+		settle.Apply(d.Partition, l)
 	}
 	return nil
 }

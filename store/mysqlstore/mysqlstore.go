@@ -218,11 +218,12 @@ func (m *mysqlStore) Capabilities() store.Capabilities {
 		Mechanisms: []string{"compare and swap", "polling", storeparts.LockedLeases},
 		Timing:     store.Timing{PollInterval: m.options.PollInterval},
 
-		RecordsChanges: true,
-		WakesHeld:      true,
-		StopsHandlers:  true,
-		KeepsProgress:  true,
-		KeepsOpen:      true,
-		MarksErased:    true,
+		RecordsChanges:     true,
+		WakesHeld:          true,
+		StopsHandlers:      true,
+		KeepsProgress:      true,
+		IgnoresMaxAttempts: true,
+		KeepsOpen:          true,
+		MarksErased:        true,
 	}
 }

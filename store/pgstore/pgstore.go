@@ -302,11 +302,12 @@ func (p *pgStore) Capabilities() store.Capabilities {
 
 		NotifiesByType: true,
 
-		RecordsChanges: true,
-		WakesHeld:      true,
-		StopsHandlers:  true,
-		KeepsProgress:  true,
-		KeepsOpen:      true,
-		MarksErased:    true,
+		RecordsChanges:     true,
+		WakesHeld:          true,
+		StopsHandlers:      true,
+		KeepsProgress:      true,
+		IgnoresMaxAttempts: true,
+		KeepsOpen:          true,
+		MarksErased:        true,
 	}
 }

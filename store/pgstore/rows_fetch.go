@@ -34,7 +34,6 @@ type fetchRequest struct {
 	IsOpenFirst bool          `json:"is_open_first"` // don't reserve part of the fetch for new events
 	Ordering    rheo.Ordering `json:"ordering"`
 	MaxPerKey   int           `json:"max_per_key,omitempty"`
-	MaxAttempts int           `json:"max_attempts,omitempty"`
 
 	// These come from [store.Turns], when a rate-limited group serves its keys round-robin: how many new events to
 	// queue by key, how many events to lease per key, and which keys to skip until when.
@@ -206,7 +205,7 @@ func (f *fetchAttempt) newRequest(streamID int64, now *int64) fetchRequest {
 	c := f.config
 	request := fetchRequest{
 		fetchFilter: c.filter, StreamID: streamID, Claim: int64(f.plan.Claim()), Consumer: r.Consumer, Now: now, MaxEvents: min(r.Max, store.MaxBatch),
-		ForSuspect: r.Alone, IsOpenFirst: r.OpenFirst, Ordering: c.Ordering, MaxPerKey: c.MaxPerKey, MaxAttempts: max(c.MaxAttempts, 0),
+		ForSuspect: r.Alone, IsOpenFirst: r.OpenFirst, Ordering: c.Ordering, MaxPerKey: c.MaxPerKey,
 	}
 	if len(c.where) == 0 { // the request's filter may apply only if the group has none
 		request.fetchFilter = translateFilter(storekit.FilterOf(*r, nil))

@@ -232,12 +232,13 @@ func (rs *redisStore) Capabilities() store.Capabilities {
 		Mechanisms: mechanisms,
 		Timing:     store.Timing{PollInterval: rs.options.PollInterval},
 
-		ForgetsIDs:     rs.options.IdempotencyWindow > 0 || rs.missesIDs.Load(),
-		RecordsChanges: true,
-		WakesHeld:      true,
-		StopsHandlers:  true,
-		KeepsProgress:  true,
-		KeepsOpen:      true,
+		ForgetsIDs:         rs.options.IdempotencyWindow > 0 || rs.missesIDs.Load(),
+		RecordsChanges:     true,
+		WakesHeld:          true,
+		StopsHandlers:      true,
+		KeepsProgress:      true,
+		IgnoresMaxAttempts: true,
+		KeepsOpen:          true,
 	}
 }
 

@@ -82,20 +82,12 @@ func (s Stream) Ensure(ctx context.Context, wanted rheo.StreamConfig) (Stream, e
 	return s.encode()
 }
 
-// AddJobTable returns the settings with one more job table. If they have it, it changes only RaisedFrom and RaisedTo, and
-// only if those are set. Only Rheo's SQL stores need it.
+// AddJobTable returns the settings with one more job table, unless they have it. Only Rheo's SQL stores need it.
 func (s Stream) AddJobTable(table rheo.JobTable) (Stream, error) {
-	s.jobTables = slices.Clone(s.jobTables)
-	i := slices.IndexFunc(s.jobTables, func(t rheo.JobTable) bool { return t.Name == table.Name && t.Group == table.Group })
-	switch {
-	case i < 0:
-		s.jobTables = append(s.jobTables, table)
-	case table.RaisedTo == 0:
+	if slices.ContainsFunc(s.jobTables, func(t rheo.JobTable) bool { return t.Name == table.Name && t.Group == table.Group }) {
 		return s, nil
-	default:
-		s.jobTables[i].RaisedFrom = table.RaisedFrom
-		s.jobTables[i].RaisedTo = table.RaisedTo
 	}
+	s.jobTables = append(slices.Clone(s.jobTables), table)
 	return s.encode()
 }
 

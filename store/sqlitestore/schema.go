@@ -43,6 +43,9 @@ var migration8 string
 //go:embed migrations/0009_limits.sql
 var migration9 string
 
+//go:embed migrations/0010_attempts.sql
+var migration10 string
+
 type migration struct{ name, text string }
 
 // migrations is ordered by schema version, starting at 1. Each migration records its own version in the database.
@@ -56,6 +59,7 @@ var migrations = []migration{
 	{"0007_dead_letter_counts", migration7},
 	{"0008_time_marks", migration8},
 	{"0009_limits", migration9},
+	{"0010_attempts", migration10},
 }
 
 // Migrations yields the name and SQL of each migration in order, for use with your own migration tool. The prefix

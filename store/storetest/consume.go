@@ -148,6 +148,15 @@ func (s *subject) retry(reason string, delay time.Duration, deliveries ...*rheo.
 	s.settleAll(store.Settlement{Outcome: store.Retry, Reason: reason, Delay: delay}, deliveries)
 }
 
+// rejectIfLast returns the outcome that a consumer sends. The cases use it, or call reject themselves, so that they pass
+// whether or not the store enforces the group's MaxAttempts.
+func rejectIfLast(outcome store.Outcome, attempt, maxAttempts int) store.Outcome {
+	if outcome == store.Retry && attempt >= maxAttempts {
+		return store.Reject
+	}
+	return outcome
+}
+
 func (s *subject) reject(reason string, deliveries ...*rheo.Delivery) {
 	s.Helper()
 	s.settleAll(store.Settlement{Outcome: store.Reject, Reason: reason}, deliveries)

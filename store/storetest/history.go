@@ -59,9 +59,9 @@ func (d *recordedDelivery) successfulSettle() *recordedSettle {
 }
 
 // finalSettle returns the settlement that acknowledged or dead-lettered the event, or nil.
-func (d *recordedDelivery) finalSettle(maxAttempts int) *recordedSettle {
+func (d *recordedDelivery) finalSettle() *recordedSettle {
 	s := d.successfulSettle()
-	if s == nil || s.Outcome == store.Release || s.Outcome == store.Retry && d.Attempt < maxAttempts {
+	if s == nil || s.Outcome == store.Release || s.Outcome == store.Retry {
 		return nil
 	}
 	return s

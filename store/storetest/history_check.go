@@ -224,7 +224,7 @@ func (c *historyCheck) checkAttempt(d *recordedDelivery, list []*recordedDeliver
 		c.reportDelivery(d, "there was no attempt before this one")
 	}
 	for _, x := range list {
-		end := x.finalSettle(maxAttempts)
+		end := x.finalSettle()
 		if x != d && end != nil && end.isBefore(d.fetch) && !c.mayBeReplayed(d, end.from, d.fetch.to) {
 			c.reportDelivery(d, "the event came again although it was finished with "+string(end.Outcome))
 		}
@@ -248,7 +248,7 @@ func (c *historyCheck) checkAttempts(list []*recordedDelivery) {
 			lastError := d.LastError
 			notBefore := s.began.Add(s.Delay)
 			switch {
-			case d.finalSettle(c.groupHistory.config.MaxAttempts) != nil:
+			case d.finalSettle() != nil:
 				c.reportDelivery(d, "the event came again although it was finished")
 			case s.Outcome == store.Retry:
 				attempt = d.Attempt + 1

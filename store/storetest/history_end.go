@@ -15,9 +15,8 @@ import (
 
 // mayBeFinished reports whether the event may have been finished before the logical time until.
 func (c *historyCheck) mayBeFinished(at place, until int64) bool {
-	maxAttempts := c.groupHistory.config.MaxAttempts
 	return slices.ContainsFunc(c.byEvent[at], func(d *recordedDelivery) bool {
-		if s := d.finalSettle(maxAttempts); s != nil {
+		if s := d.finalSettle(); s != nil {
 			return s.from < until
 		}
 		return d.successfulSettle() == nil && d.fetch.from < until && c.maxStrikes(c.byEvent[at], until) >= 10
@@ -137,7 +136,7 @@ func (c *historyCheck) checkLastAttempt(list []*recordedDelivery, letter rheo.De
 	first := slices.IndexFunc(list, func(d *recordedDelivery) bool { return d.Attempt == last.Attempt })
 	var end *recordedSettle
 	for _, d := range list[first:] {
-		end = cmp.Or(end, d.finalSettle(c.groupHistory.config.MaxAttempts))
+		end = cmp.Or(end, d.finalSettle())
 	}
 	attempts := last.Attempt
 	if end == nil {
@@ -218,7 +217,7 @@ func (c *historyCheck) checkFrontier(o recordedInfo, p rheo.PartitionInfo) {
 		}
 	}
 	for _, d := range c.byEvent[place{p.Partition, p.Frontier + 1}] {
-		if s := d.finalSettle(c.groupHistory.config.MaxAttempts); s != nil && s.isBefore(o.span) {
+		if s := d.finalSettle(); s != nil && s.isBefore(o.span) {
 			c.reportDelivery(d, "the frontier was before the event although it was finished")
 		}
 	}

@@ -145,7 +145,7 @@ func runWaitingModel(s *subject) {
 		for i, d := range g.deliveries {
 			delay := time.Duration(m.rng.IntN(120))*time.Second + time.Second/4
 			releases[i] = store.Settlement{Lease: d.Lease, Outcome: store.Release, Delay: delay}
-			g.validFor(d).applySettlement(releases[i], m.clock.Now(), g.maxAttempts)
+			g.validFor(d).applySettlement(releases[i], m.clock.Now())
 		}
 		m.noError(errors.Join(m.settle(g.name, releases...)...))
 	}

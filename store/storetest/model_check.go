@@ -108,7 +108,7 @@ func (m *model) finishGroup(g *modelGroup) {
 				}
 				ack := store.Settlement{Lease: d.Lease, Outcome: store.Acknowledge}
 				if e := m.checkLeaseUse(g, d, m.settle(g.name, ack)[0]); e != nil {
-					e.applySettlement(ack, m.clock.Now(), g.maxAttempts)
+					e.applySettlement(ack, m.clock.Now())
 				}
 			}
 			m.checkGroup(g)

@@ -89,10 +89,11 @@ func (m *model) settleSome(g *modelGroup) {
 		batch[i] = store.Settlement{
 			Lease: d.Lease, Outcome: outcomes[m.rng.IntN(len(outcomes))], Delay: delay, Reason: fmt.Sprint("reason ", m.rng.IntN(10), i),
 		}
+		batch[i].Outcome = rejectIfLast(batch[i].Outcome, d.Attempt, g.maxAttempts)
 	}
 	for i, err := range m.settle(g.name, batch...) {
 		if e := m.checkLeaseUse(g, deliveries[i], err); e != nil {
-			e.applySettlement(batch[i], m.clock.Now(), g.maxAttempts)
+			e.applySettlement(batch[i], m.clock.Now())
 		}
 	}
 }
@@ -117,14 +118,14 @@ func (m *model) checkLeaseUse(g *modelGroup, d *rheo.Delivery, err error) *model
 	return e
 }
 
-func (e *modelEvent) applySettlement(s store.Settlement, now time.Time, maxAttempts int) {
+func (e *modelEvent) applySettlement(s store.Settlement, now time.Time) {
 	switch {
 	case s.Outcome == store.Acknowledge:
 		e.state = finished
 	case s.Outcome == store.Release:
 		e.state = waiting
 		e.at = now.Add(s.Delay)
-	case s.Outcome == store.Retry && e.failed+1 < maxAttempts:
+	case s.Outcome == store.Retry:
 		e.state = waiting
 		e.at = now.Add(s.Delay)
 		e.reason = s.Reason

@@ -152,6 +152,7 @@ func (w *worker) settleSome(g *groupHistory) error {
 		if n := w.rng.IntN(9); n >= 5 {
 			outcome = []store.Outcome{store.Retry, store.Retry, store.Reject, store.Release}[n-5]
 		}
+		outcome = rejectIfLast(outcome, deliveries[i].Attempt, g.config.MaxAttempts)
 		delay := time.Duration(w.rng.IntN(2)*w.rng.IntN(15)) * time.Second
 		settlements[i] = store.Settlement{Outcome: outcome, Delay: delay, Reason: fmt.Sprint("reason ", w.rng.IntN(1000))}
 	}

@@ -13,7 +13,8 @@ import (
 // keep failing, a call therefore counts only if it has clearly outlasted the failures.
 
 const (
-	// DefaultCallLimit is how long a call may run before it counts as hanging, unless HandlerTimeout is set and longer.
+	// DefaultCallLimit is how long a call may run before it counts as hanging, unless HandlerTimeout or the
+	// call's policy is set and longer.
 	DefaultCallLimit = 10 * time.Minute
 	// SeveralFailures is how many consecutive failures are unlikely to be a coincidence.
 	SeveralFailures = 3
@@ -129,11 +130,16 @@ func (m *Meter) Report(leases []*lease.Lease) *Report {
 	return &r
 }
 
-func (m *Meter) addRunning(r *Report, leases []*lease.Lease) {
-	var leastAge time.Duration // younger calls don't count as progress
-	if r.FailedInRow >= SeveralFailures || m.longestFailure >= m.CallLimit {
-		leastAge = 2*m.longestFailure + time.Second
+// LongestCallLimit returns CallLimit, or the longest time that a policy has given one of the leases' calls.
+func (m *Meter) LongestCallLimit(leases []*lease.Lease) time.Duration {
+	longest := m.CallLimit
+	for _, l := range leases {
+		longest = max(longest, l.CallLimit().Truncate(time.Second))
 	}
+	return longest
+}
+
+func (m *Meter) addRunning(r *Report, leases []*lease.Lease) {
 	now := time.Now()
 	withRunning := m.load
 	for _, l := range leases {
@@ -143,7 +149,12 @@ func (m *Meter) addRunning(r *Report, leases []*lease.Lease) {
 		age := l.TimeSinceBegin()
 		withRunning.addCall(1/float64(max(1, m.batchSize)), age, now)
 		r.Running++
-		if age >= m.CallLimit {
+		limit := max(m.CallLimit, l.CallLimit())
+		var leastAge time.Duration // younger calls don't count as progress
+		if r.FailedInRow >= SeveralFailures || m.longestFailure >= limit {
+			leastAge = 2*m.longestFailure + time.Second
+		}
+		if age >= limit {
 			r.Hanging++
 		} else if age >= leastAge {
 			r.Progressing++

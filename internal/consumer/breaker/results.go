@@ -120,7 +120,7 @@ func (b *Breaker) planRetry(s *lease.Settlement, call *circuits.Call, group *cir
 		cause.WakeOnRecovery()
 		d.IsQuiet = true // the log reports the open circuit instead
 	}
-	isLast := group.MaxAttempts > 0 && l.Event.Attempt >= group.MaxAttempts
+	isLast := l.IsOutOfAttempts(group.MaxAttempts)
 	obstacle, _ := b.circuits.FindObstacle(&call.Event, now)
 	hadAllowance := isOpen && obstacle != circuits.Open
 	if d.IsBackoff {

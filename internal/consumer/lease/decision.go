@@ -29,6 +29,7 @@ type Decision struct {
 
 	IsHandover bool // the event is released so that another process retries it
 	IsExcused  bool // the failure uses up no attempt, because the handler's transaction never began
+	IsLast     bool // the retry is stored as a rejection, because no attempt is left; set just before the store call
 
 	// For the circuit breaker:
 	IsBackoff  bool // Delay is the ordinary retry backoff, not requested by the handler
@@ -40,9 +41,12 @@ type Decision struct {
 	IsForGroup bool // the throttle applies to all keys
 }
 
-// ComesAgain reports whether the decision asks for redelivery. This includes a failed last attempt, which the store
-// dead-letters instead.
+// ComesAgain reports whether the decision asks for redelivery. This includes a failed last attempt, which makes a dead
+// letter instead.
 func (d *Decision) ComesAgain() bool { return d.Outcome == store.Retry || d.Outcome == store.Release }
+
+// MakesDeadLetter reports whether the store gets a rejection.
+func (d *Decision) MakesDeadLetter() bool { return d.Outcome == store.Reject || d.IsLast }
 
 // releaseSavesText reports whether a release replaces the event's stored text.
 func (d *Decision) releaseSavesText() bool { return d.Continues || !d.UnhandledSince.IsZero() }

@@ -52,6 +52,8 @@ type Lease struct {
 	isIgnored       atomic.Bool // see Ignore
 	isDuplicate     bool        // see Duplicate; never changes
 
+	policy policyLimits
+
 	state atomicEnum[state]
 	tx    atomicEnum[txProgress]  // progress of rheo.AckTx
 	inbox atomicEnum[inboxResult] // what rheo.AckTx found in the deduplication inbox
@@ -70,8 +72,8 @@ type Lease struct {
 type Worker interface {
 	// ReleasePermit lets a pool start its next job before the handler has returned.
 	ReleasePermit()
-	// SetTimeout restarts the HandlerTimeout of the lease's call with another duration.
-	SetTimeout(l *Lease, timeout time.Duration)
+	// ExtendTimeout keeps the HandlerTimeout of the lease's call from expiring within the given time.
+	ExtendTimeout(l *Lease, timeout time.Duration)
 }
 
 // Permit lets an event's handler start while the group has limits.

@@ -61,11 +61,7 @@ func (s *settler) callStore(ctx context.Context, batch []Settlement) {
 		Stream: s.Group.Stream, Group: s.Group.Group, Settlements: make([]store.Settlement, len(batch)),
 	}
 	for i := range batch {
-		item := &batch[i]
-		request.Settlements[i] = store.Settlement{
-			Lease: item.Lease.Token, Outcome: item.Decision.Outcome, Delay: item.Decision.Delay, Reason: item.Lease.textToStore(&item.Decision),
-			InTx: item.Lease.HasBegunTx(), After: item.after, Held: item.Decision.IsDeferred, Continues: item.Decision.releaseSavesText(),
-		}
+		request.Settlements[i] = batch[i].forStore()
 	}
 	timed, end := s.Settles.WithTimeout(ctx, timing.MaxCallTime)
 	errs, err := s.Store.Settle(timed, request)

@@ -63,6 +63,21 @@ func releaseBlocked(batch []Settlement) {
 	}
 }
 
+// forStore returns what the store is asked to do.
+func (s *Settlement) forStore() store.Settlement {
+	d := &s.Decision
+	stored := store.Settlement{Lease: s.Lease.Token, Reason: s.Lease.textToStore(d), InTx: s.Lease.HasBegunTx(), After: s.after}
+	if d.IsLast {
+		stored.Outcome = store.Reject
+		return stored
+	}
+	stored.Outcome = d.Outcome
+	stored.Delay = d.Delay
+	stored.Held = d.IsDeferred
+	stored.Continues = d.releaseSavesText()
+	return stored
+}
+
 // takeAnswer sets storeErr from the store's reply. A lost lease counts as success if this process probably ended it.
 func (s *Settlement) takeAnswer(err error) {
 	isLost := errkind.IsLost(err) && !mustRelease(err)

@@ -17,7 +17,7 @@
 --
 -- Configuration, as formatted by group_config.go:
 --   id            the group's ID, which distinguishes it from an earlier group with the same name; may be missing
---   attempts      the maximum attempts, with a leading + if "filter" is current; older releases omitted the +
+--   attempts      the maximum attempts, which no script enforces, with a leading + if "filter" is current
 --   filter        the filter's digest, or ''; the filter itself is in the stream's hash of groups (groups.go)
 --   fence         a fencing token that changes with the settings, seeks and replays. A fetch must then reapply the
 --                 filter, or it could skip events that a wider filter selects (fetch_selected.lua)

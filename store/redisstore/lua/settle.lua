@@ -3,7 +3,7 @@
 --   outcome      the event                                                          its strikes (strikes.lua)
 --   acknowledge  is finished                                                        are cleared
 --   reject       is dead-lettered                                                   are cleared
---   retry        waits for the delay, or is dead-lettered after its last attempt    are cleared
+--   retry        waits for the delay; the attempt counts                            are cleared
 --   continue     waits for the delay with a new reason; the attempt doesn't count   are cleared
 --   release      waits for the delay; the attempt doesn't count                     are kept
 --
@@ -31,11 +31,10 @@ local group = ARGV[1]
 local now = current_time(ARGV[2])
 local FIRST_RUN, RUN_ARGUMENTS = 3, 8
 
-local stored_position, stored_attempts, stored_waits = unpack(call('HMGET', state, 'position', 'attempts', 'waits'))
+local stored_position, stored_waits = unpack(call('HMGET', state, 'position', 'waits'))
 if not stored_position then
   return missing_key('LOSTGROUP', state)
 end
-local max_attempts = tonumber(stored_attempts) -- 0 means no limit
 
 -- new_result returns the script's only mutable state.
 local function new_result()
@@ -234,16 +233,9 @@ local function save_reason(sequences, reason)
 end
 
 local function retry_events(result, run, events)
-  local waiting, exhausted = new_event_list(), new_event_list()
-  for i, sequence in ipairs(events.sequences) do
-    local attempt = events.attempts[i]
-    local was_last = max_attempts > 0 and attempt >= max_attempts
-    add_event(was_last and exhausted or waiting, sequence, attempt)
-  end
-  reject_events(exhausted, run.reason)
-  local missing = await_retry(result, run, waiting)
-  mark_held(result, run, waiting.sequences, missing, {}) -- settle_run has already cleared the crash counts
-  save_reason(waiting.sequences, run.reason)
+  local missing = await_retry(result, run, events)
+  mark_held(result, run, events.sequences, missing, {}) -- settle_run has already cleared the crash counts
+  save_reason(events.sequences, run.reason)
   remove_fields(reasons, missing)
 end
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
-	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -156,7 +155,6 @@ func (a *app) ensureGroup(
 	if config.StrictOrder {
 		config.Ordering = ordering
 	}
-	tables := readJobTables(ctx, stream)
 	group, err := stream.EnsureGroup(ctx, name, config)
 	if errors.Is(err, rheo.ErrConflict) {
 		return withAdvice(err, "Leave out --max-per-key, or add --ordering none.")
@@ -170,7 +168,7 @@ func (a *app) ensureGroup(
 	}
 	text := "created group %s of stream %s: %s unfinished"
 	switch {
-	case existed && (!reflect.DeepEqual(before.Config, info.Config) || !slices.Equal(tables, readJobTables(ctx, stream))):
+	case existed && !reflect.DeepEqual(before.Config, info.Config):
 		text = "changed group %s of stream %s: %s unfinished"
 		defer a.noteRevision(info.Config.Revision)
 	case ifMissing == refuseMissing:
@@ -179,13 +177,6 @@ func (a *app) ensureGroup(
 		text = "group %s of stream %s already exists: %s unfinished"
 	}
 	return a.printResult(info, text, name, stream.Name(), countOf(info.Unfinished, "event"))
-}
-
-// readJobTables returns the stream's job tables, which record the MaxAttempts of the job types without a policy. It returns nil
-// on error, because they only decide the wording.
-func readJobTables(ctx context.Context, stream *rheo.Stream) []rheo.JobTable {
-	info, _ := stream.Info(ctx)
-	return info.JobTables
 }
 
 // changeOrdering sets an existing group's ordering to config.Ordering. It checks MaxPerKey and the filter first, so

@@ -1,7 +1,7 @@
 -- choose_open decides what a fetch does with queued events and with events whose lease has expired. It changes nothing;
 -- lease_open carries out the result. Each due event goes into the first list that applies:
 --
---     dead     an operator has given it up, it has too many strikes, or it has no attempts left
+--     dead     an operator has given it up, or it has too many strikes
 --     gone     neither the log nor the kept table has it any more
 --     hidden   it is a suspect and the fetch didn't ask for one, so it stays queued for suspect_delay
 --     leased   any other event, up to wanted; but a fetch that asks for a suspect leases only suspects
@@ -77,10 +77,8 @@ BEGIN
         CASE
         WHEN event.due > due_by THEN
             blocked_chains := blocked_chains || chain;
-        WHEN event.is_given_up OR event.strikes >= dead_strikes OR event.attempts >= request.max_attempts THEN
-            event.reason := CASE WHEN event.is_given_up THEN 'given up by hand'
-                                 WHEN event.strikes >= dead_strikes THEN 'its process ended each time it was handled'
-                                 ELSE coalesce(nullif(event.reason, ''), 'no attempts left') END;
+        WHEN event.is_given_up OR event.strikes >= dead_strikes THEN
+            event.reason := CASE WHEN event.is_given_up THEN 'given up by hand' ELSE 'its process ended each time it was handled' END;
             dead := dead || event;
         WHEN NOT candidate.is_stored THEN
             gone := gone || event;

@@ -1,6 +1,6 @@
 -- describe_dead returns the events that a fetch has dead-lettered, in order, as JSON for store.FetchReport.Dead.
 -- Consecutive events with the same attempts and reason form one range, such as {"partition": 0, "from": 5, "to": 7,
--- "attempts": 3, "reason": "no attempts left"}.
+-- "attempts": 3, "reason": "given up by hand"}.
 -- Locks: none.
 CREATE OR REPLACE FUNCTION {describe_dead}(dead {queued}[]) RETURNS text LANGUAGE plpgsql STABLE AS $$
 BEGIN

@@ -1,7 +1,7 @@
 -- return_events handles the outcomes other than an acknowledgement for settle_events. It either dead-letters each
 -- event, or queues it again with its delay:
 --
---     retry     counts the attempt and clears the strikes, or dead-letters the event after its last attempt
+--     retry     counts the attempt and clears the strikes
 --     reject    dead-letters the event, as does any outcome if an operator gave the event up while it was leased
 --     release   counts no attempt, and keeps the strikes and the last error
 --     continue  is a release that stores its reason (the handler's checkpoint) and clears the strikes
@@ -16,16 +16,13 @@ CREATE OR REPLACE FUNCTION {return_events}(
     sequences bigint[], claims bigint[], outcomes text[], delays bigint[], reasons text[], held_flags boolean[])
 RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
-    default_attempts CONSTANT integer := 25;         -- must equal changes.DefaultMaxAttempts in Go
-    largest_count    CONSTANT integer := 2147483646; -- so that attempts + 1 cannot overflow
-    max_attempts     bigint;                         -- negative if there is no limit
-    to_queue         {queued}[];
-    dead             {queued}[];
+    largest_count CONSTANT integer := 2147483646; -- so that attempts + 1 cannot overflow
+    to_queue      {queued}[];
+    dead          {queued}[];
 BEGIN
-    SELECT coalesce(nullif((g.config ->> 'max_attempts')::bigint, 0), default_attempts) INTO max_attempts FROM {groups} g WHERE g.id = progress.group_id;
     SELECT array_agg(returned.event) FILTER (WHERE NOT returned.is_dead), array_agg(returned.event) FILTER (WHERE returned.is_dead) INTO to_queue, dead
     FROM (
-        SELECT lease.is_given_up OR settlement.outcome = 'reject' OR (settlement.outcome = 'retry' AND attempt.is_last) AS is_dead,
+        SELECT lease.is_given_up OR settlement.outcome = 'reject' AS is_dead,
                {queued_row}(
                    progress, lease.sequence, lease.lane,
                    due => CASE WHEN settlement.delay > 0 THEN now + settlement.delay ELSE 0 END, -- 0 is at once
@@ -37,10 +34,7 @@ BEGIN
                                   ELSE settlement.reason END) AS event
         FROM unnest(sequences, claims, outcomes, delays, reasons, held_flags) AS settlement(sequence, claim, outcome, delay, reason, is_held)
         JOIN unnest(ended) lease ON lease.sequence = settlement.sequence AND lease.claim = settlement.claim
-        CROSS JOIN LATERAL (
-            SELECT lease.is_given_up OR settlement.outcome IN ('retry', 'reject') AS has_failed,
-                   max_attempts > 0 AND lease.attempts + 1 >= max_attempts AS is_last
-        ) attempt
+        CROSS JOIN LATERAL (SELECT lease.is_given_up OR settlement.outcome IN ('retry', 'reject') AS has_failed) attempt
         WHERE settlement.outcome <> 'acknowledge'
     ) returned;
     PERFORM {add_dead_letters}(now, dead);
