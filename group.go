@@ -72,7 +72,7 @@ type GroupConfig struct {
 	RatePerKey Rate `json:"rate_per_key,omitzero"`
 	// MaxAttempts is how many times an event may fail before it becomes a dead letter. Lower it to find out about bad
 	// events sooner, or set it to -1 to retry forever, even events that the handler cannot decode. Default: 25, which
-	// takes 10 to 13 hours.
+	// takes 10 to 13 hours. A [Policy] can give one type fewer attempts, or more.
 	//
 	// An attempt does not count if the process exits before the handler returns. However, a poison message that
 	// crashes the process every time still becomes a dead letter.

@@ -12,9 +12,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
-	"github.com/rheo-go/rheo/store/delivery"
 	"github.com/rheo-go/rheo/store/ledger"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -147,20 +145,6 @@ func TestDeletedEventsBetweenLargeOnes(t *testing.T) {
 		if !slices.Equal(ids, []string{"e2", "e4", "e5"}) || deleted != 2 {
 			t.Errorf("fetched %v, and %d were deleted", ids, deleted)
 		}
-	})
-}
-
-func TestSettleFollowsMaxAttempts(t *testing.T) {
-	forEachKind(t, rheo.GroupConfig{MaxAttempts: 1}, func(t *testing.T, d *database, p, _ process) {
-		t.Helper()
-		d.appendEvents(0, "a")
-		deliveries, _ := mustFetch(t, p, 1, 1)
-		d.config = delivery.EncodeConfig(rheo.GroupConfig{MaxAttempts: 2}, storekit.Pause{})
-		mustSettle(t, p, store.Retry, deliveries)
-		if d.dead > 0 {
-			t.Error("the event is a dead letter")
-		}
-		mustFetch(t, p, 1, 1)
 	})
 }
 

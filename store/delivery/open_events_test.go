@@ -8,27 +8,9 @@ import (
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/store"
 	"github.com/rheo-go/rheo/store/delivery"
-	"github.com/rheo-go/rheo/store/storekit"
 )
 
 // In these tests the database changes or fails behind the engine's back, and no open event may be lost.
-
-// A cached ledger may belong to an old configuration, also if the retry is not the first item of its request.
-func TestRetryBehindAnAckFollowsMaxAttempts(t *testing.T) {
-	forEachKind(t, rheo.GroupConfig{MaxAttempts: 1}, func(t *testing.T, d *database, p, _ process) {
-		t.Helper()
-		d.appendEvents(0, "ab")
-		deliveries, _ := mustFetch(t, p, 2, 2)
-		d.config = delivery.EncodeConfig(rheo.GroupConfig{MaxAttempts: 2}, storekit.Pause{})
-		_, err := p.Settle(t.Context(), store.SettleRequest{Settlements: []store.Settlement{
-			{Lease: deliveries[0].Lease, Outcome: store.Acknowledge}, {Lease: deliveries[1].Lease, Outcome: store.Retry},
-		}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		mustFetch(t, p, 1, 1)
-	})
-}
 
 // The log loses its last events, but the ledger keeps their leases. The events that are left must come again, and new
 // events must not be taken for the lost ones.

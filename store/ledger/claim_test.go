@@ -57,22 +57,6 @@ func TestClaimTakesAnExpiredLeaseAndFencesItsHolder(t *testing.T) {
 	want(t, l, "0/3 | 1-2 leased 1 @20 #3 w 1 strikes")
 }
 
-func TestClaimRejectsWhatHasUsedUpItsAttempts(t *testing.T) {
-	t.Parallel()
-	l := ledger.New(0)
-	l.Claim(claim(1, 0, 4))
-	held(t, l, nack(0, "boom", 1, 2), nack(0, "", 1, 3))
-	// The group's limit was lowered since. 1 and 4 have expired and not failed.
-	got := l.Claim(claim(2, 10, 3, maxAttempts(1)))
-	same(t, got, ledger.Claimed{
-		Spans: []ledger.Span{{From: 1, To: 1, Attempt: 1, Strikes: 1}, {From: 4, To: 4, Attempt: 1, Strikes: 1}, {From: 5, To: 5, Attempt: 1}},
-		Dead: []ledger.Dead{
-			{From: 2, To: 2, Attempts: 1, Reason: "boom"},
-			{From: 3, To: 3, Attempts: 1, Reason: ledger.ReasonNoAttemptsLeft},
-		},
-	})
-}
-
 func TestClaimKeepsTheReasonOfTheAttemptBefore(t *testing.T) {
 	t.Parallel()
 	l := ledger.New(0)
@@ -83,11 +67,11 @@ func TestClaimKeepsTheReasonOfTheAttemptBefore(t *testing.T) {
 	want(t, l, "0/1 | 1-1 leased 2 @20 #3 w (boom) 1 strikes")
 }
 
-func TestClaimWithoutAttemptBoundNeverRejects(t *testing.T) {
+func TestAttemptsHaveNoLimit(t *testing.T) {
 	t.Parallel()
 	l := ledger.New(0)
 	for i := range 50 {
-		got := l.Claim(claim(uint64(i), 0, 1, high(1), maxAttempts(0)))
+		got := l.Claim(claim(uint64(i), 0, 1, high(1)))
 		same(t, got, ledger.Claimed{Spans: []ledger.Span{{From: 1, To: 1, Attempt: i + 1}}})
 		same(t, l.Settle(nack(0, "", uint64(i), 1)), ledger.Settled{Held: []bool{true}})
 	}
@@ -100,7 +84,7 @@ func TestAttemptsStopCountingBeforeTheyOverflow(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Settle(nack(0, "", 1, 1))
-	got := l.Claim(claim(2, 0, 1, maxAttempts(0)))
+	got := l.Claim(claim(2, 0, 1))
 	same(t, got.Spans, []ledger.Span{{From: 1, To: 1, Attempt: math.MaxInt32}})
 }
 
@@ -111,14 +95,14 @@ func TestClaimRejectsABoundedNumberAtOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			l := ledger.New(0)
-			last := func(c *ledger.Claim) { c.High, c.MaxAttempts = 3000, 1 }
+			last := high(3000)
 			l.Claim(claim(1, 0, 1200, last, ordering))
-			l.Settle(nack(0, "boom", 1, sequence(1, 1200, 1)...))
-			l.Reopen(600, 600) // one that still has its attempt
+			l.GiveUpLeases([]ledger.Range{{From: 1, To: 599}, {From: 601, To: 1200}}, 0)
+			held(t, l, release(1, 600))
 			got := l.Claim(claim(2, 10, 5, last, ordering))
 			dead := []ledger.Dead{
-				{From: 1, To: 599, Attempts: 1, Reason: "boom"},
-				{From: 601, To: bound + 1, Attempts: 1, Reason: "boom"},
+				{From: 1, To: 599, Reason: ledger.ReasonGivenUp},
+				{From: 601, To: bound + 1, Reason: ledger.ReasonGivenUp},
 			}
 			same(t, got.Dead, dead)
 			if name == "ordered" { // new events must wait for the remaining open events
@@ -128,7 +112,7 @@ func TestClaimRejectsABoundedNumberAtOnce(t *testing.T) {
 				same(t, got.Spans, []ledger.Span{{From: 600, To: 600, Attempt: 1}, {From: 1201, To: 1204, Attempt: 1}})
 			}
 			got = l.Claim(claim(3, 10, 1, last, ordering))
-			same(t, got.Dead, []ledger.Dead{{From: bound + 2, To: 1200, Attempts: 1, Reason: "boom"}})
+			same(t, got.Dead, []ledger.Dead{{From: bound + 2, To: 1200, Reason: ledger.ReasonGivenUp}})
 			same(t, len(got.Spans), 1)
 		})
 	}
@@ -208,12 +192,12 @@ func TestOrderedClaimRejectsOnItsWay(t *testing.T) {
 	t.Parallel()
 	l := ledger.New(0)
 	l.Claim(claim(1, 0, 2, ordered))
-	held(t, l, nack(10, "boom", 1, 1, 2))
-	same(t, l.Claim(claim(2, 9, 2, ordered, maxAttempts(1))), ledger.Claimed{})
-	got := l.Claim(claim(3, 10, 2, ordered, maxAttempts(1)))
+	l.GiveUpLeases([]ledger.Range{{From: 1, To: 2}}, 0)
+	same(t, l.Claim(claim(2, 9, 2, ordered)), ledger.Claimed{})
+	got := l.Claim(claim(3, 10, 2, ordered))
 	same(t, got, ledger.Claimed{
 		Spans: []ledger.Span{{From: 3, To: 4, Attempt: 1}},
-		Dead:  []ledger.Dead{{From: 1, To: 2, Attempts: 1, Reason: "boom"}},
+		Dead:  []ledger.Dead{{From: 1, To: 2, Reason: ledger.ReasonGivenUp}},
 	})
 }
 

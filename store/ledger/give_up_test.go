@@ -101,7 +101,7 @@ func TestReleaseThatContinues(t *testing.T) {
 	l.Settle([]Settlement{
 		{Ref: Ref{Sequence: 1, Claim: 2}, Outcome: Release, Reason: "page 1", Continues: true},
 		{Ref: Ref{Sequence: 2, Claim: 2}, Outcome: Release, Reason: "page 1"},
-	}, 1)
+	})
 	for _, want := range []Run{{From: 1, To: 1, State: Available, Reason: "page 1"}, {From: 2, To: 2, State: Available, Strikes: 1}} {
 		if got := *l.findRun(want.From); got != want {
 			t.Errorf("%+v, want %+v", got, want)

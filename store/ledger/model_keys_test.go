@@ -70,7 +70,7 @@ func (k *keyClaim) takeDue(s int64, key uint64, e entry) {
 	if e.State == ledger.Leased {
 		e = expired(e)
 	}
-	reason := deathOf(e, k.MaxAttempts)
+	reason := deathOf(e)
 	suspect := e.Strikes >= ledger.SuspectStrikes
 	switch {
 	case reason != "" && k.dead < ledger.MaxDeadPerClaim:

@@ -101,7 +101,7 @@ func (m *model) claim(c ledger.Claim) (got ledger.Claimed) {
 		if e.State == ledger.Leased {
 			e = expired(e)
 		}
-		reason := deathOf(e, c.MaxAttempts)
+		reason := deathOf(e)
 		suspect := e.Strikes >= ledger.SuspectStrikes
 		passedOver = passedOver || reason != "" && dead == ledger.MaxDeadPerClaim || reason == "" && c.Alone && !suspect
 		switch {
@@ -194,12 +194,9 @@ func expired(e entry) entry {
 }
 
 // deathOf returns why an event must not be delivered any more, or nothing.
-func deathOf(e entry, maxAttempts int) string {
-	switch {
-	case e.Strikes >= ledger.MaxStrikes:
+func deathOf(e entry) string {
+	if e.Strikes >= ledger.MaxStrikes {
 		return ledger.ReasonProcessEnded
-	case maxAttempts > 0 && e.Attempt >= maxAttempts:
-		return cmp.Or(e.Reason, ledger.ReasonNoAttemptsLeft)
 	}
 	return ""
 }
@@ -255,7 +252,7 @@ func (m *model) renew(refs []ledger.Ref, expires int64) []bool {
 	return held
 }
 
-func (m *model) settle(batch []ledger.Settlement, maxAttempts int) ledger.Settled {
+func (m *model) settle(batch []ledger.Settlement) ledger.Settled {
 	got := ledger.Settled{Held: make([]bool, len(batch))}
 	type death struct {
 		s        int64
@@ -273,11 +270,7 @@ func (m *model) settle(batch []ledger.Settlement, maxAttempts int) ledger.Settle
 		switch item.Outcome {
 		case ledger.Ack:
 		case ledger.Nack:
-			if maxAttempts > 0 && e.Attempt >= maxAttempts {
-				deaths = append(deaths, death{s, e.Attempt, item.Reason})
-			} else {
-				m.open[s] = entry{State: ledger.Available, Attempt: e.Attempt, At: item.NotBefore, Reason: item.Reason}
-			}
+			m.open[s] = entry{State: ledger.Available, Attempt: e.Attempt, At: item.NotBefore, Reason: item.Reason}
 		case ledger.Reject:
 			deaths = append(deaths, death{s, e.Attempt, item.Reason})
 		case ledger.Release:

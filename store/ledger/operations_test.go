@@ -131,7 +131,7 @@ func (w *world) claim() {
 	c := ledger.Claim{
 		ID: id, Consumer: w.consumer(), Now: w.now, Expires: w.now + int64(w.pick(-1, 20)),
 		Max: w.pick(-1, 300), High: w.high,
-		MaxAttempts: w.pick(0, 4), MaxRuns: w.pick(0, 150), Ordered: w.pick(0, 3) == 0,
+		MaxRuns: w.pick(0, 150), Ordered: w.pick(0, 3) == 0,
 		Alone: w.pick(0, 4) == 0,
 	}
 	if w.pick(0, 9) == 0 {
@@ -223,9 +223,8 @@ func (w *world) settle() {
 		item.Ref = ref
 		batch = append(batch, item)
 	}
-	maxAttempts := w.pick(0, 4)
-	w.did("settle %v (%d)", batch, maxAttempts)
-	w.same("settled", w.ledger.Settle(batch), w.model.settle(batch, maxAttempts))
+	w.did("settle %v", batch)
+	w.same("settled", w.ledger.Settle(batch), w.model.settle(batch))
 }
 
 func (w *world) settlement() ledger.Settlement {

@@ -38,18 +38,6 @@ func TestSettleOutcomes(t *testing.T) {
 	}
 }
 
-func TestNackOfTheLastAttemptRejects(t *testing.T) {
-	t.Parallel()
-	l := ledger.New(0)
-	l.Claim(claim(1, 0, 3))
-	settled := l.Settle(nack(99, "boom", 1, 1, 2))
-	same(t, settled, ledger.Settled{
-		Held: []bool{true, true},
-		Dead: []ledger.Dead{{From: 1, To: 2, Attempts: 1, Reason: "boom"}},
-	})
-	want(t, l, "2/3 | 3-3 leased 1 @10 #1 w")
-}
-
 func TestReleaseSpendsNoAttemptAndKeepsTheReason(t *testing.T) {
 	t.Parallel()
 	l := ledger.New(0)

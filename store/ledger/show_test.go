@@ -70,8 +70,6 @@ func high(n int64) func(*ledger.Claim) { return func(c *ledger.Claim) { c.High =
 
 func maxRuns(n int) func(*ledger.Claim) { return func(c *ledger.Claim) { c.MaxRuns = n } }
 
-func maxAttempts(n int) func(*ledger.Claim) { return func(c *ledger.Claim) { c.MaxAttempts = n } }
-
 func refs(claim uint64, sequences ...int64) []ledger.Ref {
 	var list []ledger.Ref
 	for _, s := range sequences {

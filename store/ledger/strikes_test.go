@@ -13,7 +13,7 @@ func TestEventThatEndsItsProcess(t *testing.T) {
 	now := int64(0)
 	next := func(id uint64, changes ...func(*ledger.Claim)) ledger.Claimed {
 		now += 10 // the lease before has ended
-		return l.Claim(claim(id, now, 9, append(changes, high(3), maxAttempts(1))...))
+		return l.Claim(claim(id, now, 9, append(changes, high(3))...))
 	}
 	same(t, next(1).Spans, []ledger.Span{{From: 1, To: 3, Attempt: 1}})
 	same(t, next(2).Spans, []ledger.Span{{From: 1, To: 3, Attempt: 1, Strikes: 1}})

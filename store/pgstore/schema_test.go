@@ -79,7 +79,7 @@ func TestMigrations(t *testing.T) {
 		"0009_key_index", "0010_move_pending", "0011_scheduled", "0012_append", "0013_ack_event", "0014_waiting", "0015_ack_last",
 		"0016_leases", "0017_functions", "0018_copied_marks", "0019_lease_new", "0020_time_marks", "0021_rejected_counts", "0022_limits", "0023_deleted_groups",
 		"0024_rows", "0025_lag", "0026_set_local", "0027_rights", "0028_functions", "0029_queue_versions", "0030_functions",
-		"0031_idle_keys", "0032_old_snapshots", "0033_redrive", "0034_only_rows", "payload_index",
+		"0031_idle_keys", "0032_old_snapshots", "0033_redrive", "0034_only_rows", "0035_attempts", "payload_index",
 	}; !slices.Equal(names, want) {
 		t.Errorf("the migrations are %q, want %q", names, want)
 	}

@@ -82,7 +82,7 @@ func groupsAfterRestart(s *subject) {
 	equalList(s, "event", deliveredIDs(d), []string{"0-5"})
 	equal(s, "events while one is in flight", len(s.fetchOnce("g", store.FetchRequest{Max: 1})), 0)
 	s.retry("one", 0, d...)
-	s.retry("two", 0, s.fetchOnce("g", store.FetchRequest{Max: 1})...)
+	s.reject("two", s.fetchOnce("g", store.FetchRequest{Max: 1})...)
 	equal(s, "dead letters", len(s.deadLetters("g")), 1)
 }
 
@@ -126,7 +126,7 @@ func deadLettersAfterRestart(s *subject) {
 	s.fillPartition(0, 3)
 	d := s.fetchNext("g", 1, 2, 3)
 	s.reject("rejected", d[0])
-	s.retry("failed", 0, d[1])
+	s.reject("failed", d[1])
 	s.ack(d[2])
 	s.clock.Advance(time.Hour)
 	before := fmt.Sprintf("%+v", s.deadLetters("g"))

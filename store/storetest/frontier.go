@@ -75,8 +75,8 @@ func deadLetterMovesFrontier(s *subject) {
 	d := s.fetchNext("g", 1, 2)
 	s.reject("no", d[0])
 	equal(s, "frontier after a reject", s.frontierOf("g"), 1)
-	s.retry("the last", 0, d[1])
-	equal(s, "frontier after a retry of the last attempt", s.frontierOf("g"), 2)
+	s.reject("the last", d[1])
+	equal(s, "frontier after another reject", s.frontierOf("g"), 2)
 }
 
 func waitingHoldsFrontier(s *subject) {
@@ -173,7 +173,7 @@ func groupCountsEvents(s *subject) {
 	s.expireLeases()
 	d = s.fetchAll("g", 3, 4, 7, 8, 9, 10) // event 6 is now suspected of crashing its process
 	s.checkCounts("after a fetch that has found a suspect", "g", 6, 2, 1)
-	s.retry("the last", 0, d[0])
+	s.reject("the last", d[0])
 	s.ack(d[1:]...)
 	s.checkCounts("after the last attempt", "g", 0, 2, 2)
 }

@@ -51,7 +51,7 @@ func ensureGroupChanges(s *subject) {
 	equalConfig(s, "configuration", s.groupInfo("g").Config, rheo.GroupConfig{
 		Ordering: rheo.OrderingNone, MaxAttempts: 1, MinRetryDelay: time.Minute, MaxRetryDelay: 2 * time.Hour,
 	})
-	s.retry("the last attempt", 0, d...)
+	s.reject("the last attempt", d...)
 	s.checkDeadLetters("g", 1)
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: -1})
 	for range 30 {

@@ -29,7 +29,8 @@ func leaseCases() []testCase {
 		{name: "a release comes after its delay", run: releaseComesAfterDelay},
 		{name: "a release keeps the reason of the attempt before", run: releaseKeepsReason},
 		{name: "a rejected event never comes again", run: rejectIsFinal},
-		{name: "a retry after the last attempt makes a dead letter", run: retryAfterLastAttempt},
+		{name: "a rejection of the last attempt makes a dead letter", run: rejectOfLastAttempt},
+		{name: "a retry beyond the limit of the group is counted", run: retryBeyondLimit},
 		{name: "a release of the last attempt makes no dead letter", run: releaseOfLastAttempt},
 		{name: "an expired lease costs no attempt", run: expiryCostsNoAttempt},
 		{name: "only retries count as attempts", run: onlyRetriesCount},
@@ -294,13 +295,14 @@ func rejectIsFinal(s *subject) {
 	equal(s, "lag", s.groupLag("g"), 0)
 }
 
-func retryAfterLastAttempt(s *subject) {
+func rejectOfLastAttempt(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 3})
 	s.fillPartition(0, 1)
 	for attempt := 1; attempt <= 3; attempt++ {
 		s.checkDeadLetters("g")
-		s.retry(fmt.Sprint("reason ", attempt), 0, s.fetchNext("g", 1)...)
+		failure := store.Settlement{Outcome: rejectIfLast(store.Retry, attempt, 3), Reason: fmt.Sprint("reason ", attempt)}
+		s.settleAll(failure, s.fetchNext("g", 1))
 	}
 	letter := s.checkDeadLetters("g", 1)[0]
 	equal(s, "attempts", letter.Attempts, 3)
@@ -308,6 +310,31 @@ func retryAfterLastAttempt(s *subject) {
 	s.clock.Advance(24 * time.Hour)
 	s.fetchAll("g")
 	equal(s, "lag", s.groupLag("g"), 0)
+}
+
+// A type's policy may allow more attempts than the group. Neither a settlement nor a fetch may then end them, not even
+// after a crash.
+func retryBeyondLimit(s *subject) {
+	s.createStream(1)
+	s.fillPartition(0, 1)
+	for _, ordering := range []rheo.Ordering{rheo.OrderingNone, rheo.OrderingKey, rheo.OrderingPartition} {
+		group := string(ordering)
+		s.createGroup(group, rheo.GroupConfig{Ordering: ordering, MaxAttempts: 1})
+		s.retry("failed", 0, s.fetchNext(group, 1)...)
+		if len(s.deadLetters(group)) > 0 {
+			s.Skipf("the store enforces MaxAttempts, so a policy cannot exceed it; don't set Capabilities.IgnoresMaxAttempts")
+		}
+		for attempt := 2; attempt <= 12; attempt++ {
+			s.fetchNext(group, 1)
+			s.expireLeases()
+			d := s.fetchNext(group, 1)[0]
+			equal(s, "attempt", d.Attempt, attempt)
+			s.retry("failed", time.Second, d)
+			s.clock.Advance(2 * time.Second)
+		}
+		s.reject("the last", s.fetchNext(group, 1)...)
+		equal(s, "attempts", s.checkDeadLetters(group, 1)[0].Attempts, 13)
+	}
 }
 
 func releaseOfLastAttempt(s *subject) {
@@ -332,7 +359,7 @@ func expiryCostsNoAttempt(s *subject) {
 			d := s.fetchNext(group, 1)[0]
 			equal(s, "attempt", d.Attempt, attempt)
 			s.checkDeadLetters(group)
-			s.retry("failed", 0, d)
+			s.settleAll(store.Settlement{Outcome: rejectIfLast(store.Retry, attempt, maxAttempts), Reason: "failed"}, []*rheo.Delivery{d})
 		}
 		letter := s.checkDeadLetters(group, 1)[0]
 		equal(s, "attempts", letter.Attempts, maxAttempts)
@@ -355,7 +382,7 @@ func onlyRetriesCount(s *subject) {
 	s.clock.Advance(2 * time.Hour)
 	d = s.fetchNext("g", 1)[0]
 	equal(s, "attempt", d.Attempt, 2)
-	s.retry("second", 0, d)
+	s.reject("second", d)
 	letter := s.checkDeadLetters("g", 1)[0]
 	equal(s, "attempts", letter.Attempts, 2)
 	equal(s, "reason", letter.Reason, "second")
@@ -365,7 +392,7 @@ func oneAttempt(s *subject) {
 	s.createStream(1)
 	s.createGroup("g", rheo.GroupConfig{MaxAttempts: 1})
 	s.fillPartition(0, 2)
-	s.retry("no second chance", time.Hour, s.fetchNext("g", 1)...)
+	s.reject("no second chance", s.fetchNext("g", 1)...)
 	s.checkDeadLetters("g", 1)
 	equal(s, "attempts", s.checkDeadLetters("g", 1)[0].Attempts, 1)
 	s.ack(s.fetchAll("g", 2)...)

@@ -135,7 +135,7 @@ func rejectLetsContinue(s *subject) {
 	s.createOrdered(4, 2)
 	s.reject("no", s.fetchBatch(1, 1)...)
 	s.retry("first", 0, s.fetchBatch(1, 2)...)
-	s.retry("last", 0, s.fetchBatch(1, 2)...)
+	s.reject("last", s.fetchBatch(1, 2)...)
 	s.ack(s.fetchBatch(10, 3, 4)...)
 	s.checkDeadLetters("g", 1, 2)
 	equal(s, "lag", s.groupLag("g"), 0)

@@ -104,7 +104,7 @@ var plantedBugs = map[string]string{
 	"a release counts the attempt":                       "leases/a release does not count the attempt",
 	"a release forgets the last error":                   "leases/a release keeps the reason of the attempt before",
 	"rejected events come again":                         "leases/a rejected event never comes again",
-	"a retry never makes a dead letter":                  "leases/a retry after the last attempt makes a dead letter",
+	"only a fetch enforces the attempts":                 "leases/a retry beyond the limit of the group is counted",
 	"a release of the last attempt makes a dead letter":  "leases/a release of the last attempt makes no dead letter",
 	"an expired lease costs an attempt":                  "leases/an expired lease costs no attempt",
 	"there are no suspects":                              "strikes/an event becomes a dead letter after its process has ended four times",

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/store"
 )
 
 // These cases check what a replay does to an event: it ends the event's lease or delay, removes its dead letter, and
@@ -18,14 +19,14 @@ func replayRestartsAttempts(s *subject) {
 	s.retry("again", 0, s.fetchNext("g", 1, 2, 3)...)
 	d := s.fetchNext("g", 1, 2, 3)
 	s.ack(d[0])
-	s.retry("the last", 0, d[1])
+	s.reject("the last", d[1])
 	s.replay("g", sequencesFrom(1))
 	for attempt := 1; attempt <= 2; attempt++ {
 		again := s.fetchNext("g", 1, 2, 3)
 		for _, d := range again {
 			equal(s, "attempt", d.Attempt, attempt)
 		}
-		s.retry("again", 0, again...)
+		s.settleAll(store.Settlement{Outcome: rejectIfLast(store.Retry, attempt, 2), Reason: "again"}, again)
 	}
 	s.checkDeadLetters("g", 1, 2, 3)
 }
@@ -108,7 +109,7 @@ func replayedEventFailsAgain(s *subject) {
 	for round := range 3 {
 		s.retry("first", 0, s.fetchNext("g", 1)...)
 		s.clock.Advance(time.Minute)
-		s.retry(fmt.Sprint("round ", round), 0, s.fetchNext("g", 1)...)
+		s.reject(fmt.Sprint("round ", round), s.fetchNext("g", 1)...)
 		letter := s.checkDeadLetters("g", 1)[0]
 		equal(s, "reason", letter.Reason, fmt.Sprint("round ", round))
 		equal(s, "attempts", letter.Attempts, 2)

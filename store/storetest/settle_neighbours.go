@@ -15,12 +15,12 @@ func neighboursKeepAttempts(s *subject) {
 	s.createStream(1)
 	s.fillPartition(0, 3)
 	for outcome, want := range map[store.Outcome]string{
-		store.Retry:   "due: map[2:2], dead: map[1:2 3:2]",
+		store.Retry:   "due: map[1:3 2:2 3:3], dead: map[]",
 		store.Reject:  "due: map[], dead: map[1:2 2:1 3:2]",
 		store.Release: "due: map[1:2 2:1 3:2], dead: map[]",
 	} {
 		group := string(outcome)
-		s.createGroup(group, rheo.GroupConfig{MaxAttempts: 2})
+		s.createGroup(group, rheo.GroupConfig{MaxAttempts: 3})
 		d := s.fetchNext(group, 1, 2, 3)
 		s.retry("failed", 0, d[0], d[2])
 		s.release(d[1])

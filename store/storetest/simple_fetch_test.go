@@ -209,6 +209,9 @@ func (f *simpleFetch) examine(e *simpleEvent, at place) finding {
 	switch {
 	case waits:
 		return isLater
+	case f.has("only a fetch enforces the attempts") && !e.leased && e.attempt > 0:
+		e.giveUp(now, e.reason)
+		return isDead
 	case strikes >= 10, f.has("suspects become dead letters") && strikes >= 2:
 		e.expire(strikes)
 		e.giveUp(now, ledger.ReasonProcessEnded)

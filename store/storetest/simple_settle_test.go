@@ -102,7 +102,7 @@ func (b *simpleStore) applySettlement(g *simpleGroup, at place, e *simpleEvent, 
 		if !b.has("a retry keeps strikes") {
 			e.strikes = 0
 		}
-		if spent && !b.has("a retry never makes a dead letter") {
+		if spent && !b.has("only a fetch enforces the attempts") {
 			e.giveUp(now, s.Reason)
 		} else if b.has("the delay of a retry is ignored") {
 			e.at = now

@@ -42,6 +42,7 @@ func config() storetest.Config {
 	}
 }
 
+// The simple store enforces a group's MaxAttempts itself, as a store without IgnoresMaxAttempts may.
 func TestSimpleStore(t *testing.T) {
 	tier.NoRace(t)
 	t.Parallel()

@@ -82,7 +82,7 @@ func playTypePolicy(b *testbed, random *rand.Rand, groupAttempts int) {
 	}
 	limit := groupAttempts
 	if policy.MaxAttempts > 0 {
-		limit = min(limit, policy.MaxAttempts)
+		limit = policy.MaxAttempts
 	}
 	jobs := scriptedJobs{scripts: make(map[string][]string)}
 	scripts := make(map[string][]string)

@@ -227,26 +227,6 @@ func TestTypePolicyReportsRejectionAndEachRedrive(t *testing.T) {
 	})
 }
 
-func TestTypePolicyAboveTheLimitsWarnsOnce(t *testing.T) {
-	t.Parallel()
-	for _, policy := range []rheo.Policy{{MaxAttempts: 5, Timeout: time.Hour}, {MaxAttempts: -1, Timeout: -1}} {
-		withConfig(t, 1, rheo.GroupConfig{MaxAttempts: 2}, func(b *testbed) {
-			var failures lastFailures
-			policy.OnLastFailure = failures.note
-			calls := newCalls()
-			defer b.start(withPolicy(policy, calls.of(workUntilCancelled)), &rheo.ConsumerOptions{HandlerTimeout: time.Minute}).stop()
-			b.appendJobs(exportJob, "e1")
-			b.pass(10 * time.Minute)
-			expectEqual(t, "calls", calls.events(), []string{"e1/1", "e1/2"})
-			b.expectGivenUp(&failures, "e1: the handler has worked longer than its HandlerTimeout of 1m0s")
-			expectEqual(t, "warnings", b.policyWarnings(), []string{
-				fmt.Sprintf("Policy.MaxAttempts is %d, but the group gives up after 2 attempts; raise GroupConfig.MaxAttempts: export", policy.MaxAttempts),
-				fmt.Sprintf("Policy.Timeout is %v, but the consumer cancels every handler after 1m0s; raise ConsumerOptions.HandlerTimeout: export", policy.Timeout),
-			})
-		})
-	}
-}
-
 func TestTypePolicyWithinTheLimitsIsQuiet(t *testing.T) {
 	tier.Ordinary(t)
 	t.Parallel()

@@ -230,21 +230,18 @@ func TestLongPolicyLeavesHangingHandlersOfOtherTypesTheirTimeout(t *testing.T) {
 	})
 }
 
-func TestRunRaisesAttemptsThatAnotherProcessHasLowered(t *testing.T) {
+func TestPolicyLeavesTheSettingsOfItsGroupAlone(t *testing.T) {
 	inFakeTime(t, func(b *testbed) {
 		m := b.openMailer()
-		group := m.Stream().Group("workers")
-		readAttempts := func() string {
-			info, err := group.Info(b.t.Context())
-			must(b.t, err)
-			return fmt.Sprint(info.Config.MaxAttempts)
-		}
-		m.start(rheo.Route(jobs.Handle(m.Table, Export, succeed, rheo.Policy{MaxAttempts: 50})), nil)
-		waitFor(b.t, "50", readAttempts)
-		m.configure("mail", &rheo.GroupConfig{MaxAttempts: 30})
-		waitFor(b.t, "50", readAttempts)
-		m.configure("mail", &rheo.GroupConfig{MaxAttempts: 30}) // as at the next start
-		expect(b.t, readAttempts(), "50")
+		m.configure("mail", &rheo.GroupConfig{MaxAttempts: 2, MaxRetryDelay: time.Second})
+		fail := func(context.Context, *rheo.Delivery, string) error { return errBusy }
+		m.start(rheo.Route(Export.Handle(fail).With(rheo.Policy{MaxAttempts: 5})), &rheo.ConsumerOptions{IgnoreOutages: true})
+		expect(b.t, m.awaitStatus(m.add(Export.New("", "")), jobs.Failed).Attempt, 5)
+		undecodable := rheo.NewType[int](Export.Name()).New("", 7)
+		expect(b.t, m.awaitStatus(m.add(undecodable), jobs.Failed).Attempt, 2)
+		info, err := m.Stream().Group("workers").Info(b.t.Context())
+		must(b.t, err)
+		expect(b.t, info.Config.MaxAttempts, 2)
 	})
 }
 

@@ -67,18 +67,6 @@ func findSuggestion(t *testing.T, output, purpose string) string {
 	return rest[:at[1]]
 }
 
-func TestChoosingTheRaisedAttemptsIsAChange(t *testing.T) {
-	t.Parallel()
-	onAnySQL(t, func(s *shellOf) {
-		q := s.openMail()
-		handler := rheo.Route(jobs.Handle(q.table, exportJob, runExport, rheo.Policy{MaxAttempts: 40}))
-		_, err := q.table.NewConsumer(handler, nil).Drain(s.t.Context())
-		must(s.t, err)
-		contains(s.t, s.ok("group", "set", "mail", "workers", "--max-attempts", "40"), "changed group")
-		contains(s.t, s.ok("group", "set", "mail", "workers", "--max-attempts", "40"), "already has these settings")
-	})
-}
-
 func TestProgressIsShown(t *testing.T) {
 	t.Parallel()
 	onAnySQL(t, func(s *shellOf) {
