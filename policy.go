@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime/debug"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -290,7 +291,7 @@ func (c *policyCall) callWithTimeout(ctx context.Context, handler Handler) error
 	}
 	err := handler(ctx, c.delivery)
 	cause := context.Cause(ctx)
-	if IsFailure(err) && errors.Is(cause, context.DeadlineExceeded) && !errors.Is(err, cause) {
+	if IsFailure(err) && errors.Is(cause, context.DeadlineExceeded) && !strings.Contains(err.Error(), cause.Error()) {
 		return fmt.Errorf("%w: %w", cause, err)
 	}
 	return err

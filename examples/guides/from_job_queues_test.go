@@ -66,10 +66,7 @@ func (s *videoService) runWorkers(ctx context.Context, client *rheo.Client) erro
 		Announce.Handle(s.announce).With(rheo.Policy{MaxAttempts: 10, Timeout: 30 * time.Second, RetryDelay: growByMinutes}),
 		Prune.Handle(s.prune).With(rheo.Policy{Timeout: time.Minute}),
 	)
-	consumer := rheo.NewConsumer(workers, s.logFailures(handler), &rheo.ConsumerOptions{
-		Concurrency:    4,             // was MaxWorkers
-		HandlerTimeout: 2 * time.Hour, // at least the longest Timeout
-	})
+	consumer := rheo.NewConsumer(workers, s.logFailures(handler), &rheo.ConsumerOptions{Concurrency: 4}) // was MaxWorkers
 
 	tasks, ctx := errgroup.WithContext(ctx)
 	tasks.Go(func() error { return consumer.Run(ctx) })

@@ -44,7 +44,7 @@ func ExampleLedger_Settle() {
 	settled := l.Settle([]ledger.Settlement{
 		{Ref: ledger.Ref{Sequence: 1, Claim: 1}, Outcome: ledger.Ack},
 		{Ref: ledger.Ref{Sequence: 1, Claim: 2}, Outcome: ledger.Ack},
-	}, 3)
+	})
 	fmt.Println(settled.Held, l.Frontier())
 	// Output: [false true] 1
 }

@@ -22,7 +22,7 @@ func TestOnlyHeldEventsAreWoken(t *testing.T) {
 			{Ref: ledger.Ref{Sequence: 1, Claim: 1}, Outcome: ledger.Release, NotBefore: held},
 			{Ref: ledger.Ref{Sequence: 2, Claim: 1}, Outcome: ledger.Release, NotBefore: asked},
 			{Ref: ledger.Ref{Sequence: 3, Claim: 1}, Outcome: ledger.Release, NotBefore: held},
-		}, 0)
+		})
 		if n := l.Wake([]ledger.Range{{From: 1, To: 2}}); n != 1 {
 			t.Errorf("at %d, %d events were woken, want 1", at, n)
 		}

@@ -19,7 +19,7 @@ func TestFollowerGoesByTheFirstOfTwoItems(t *testing.T) {
 				{Ref: ledger.Ref{Sequence: 1, Claim: 1}, Outcome: first},
 				{Ref: ledger.Ref{Sequence: 1, Claim: 1}, Outcome: second},
 				{Ref: ledger.Ref{Sequence: 2, Claim: 1}, Outcome: ledger.Ack, After: 1},
-			}, 5)
+			})
 			staysOpen := first == ledger.Nack || first == ledger.Release
 			if l.IsOpen(1) != staysOpen || l.IsOpen(2) != staysOpen || slices.Contains(settled.Early, 2) != staysOpen {
 				t.Errorf("after %s and %s the runs are %+v, and the result is %+v", first, second, slices.Collect(l.All()), settled)

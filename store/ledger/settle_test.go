@@ -120,7 +120,7 @@ func TestDeadLettersAscendAndMerge(t *testing.T) {
 	l := ledger.New(0)
 	l.Claim(claim(1, 0, 6))
 	settled := l.Settle(slices.Concat(
-		reject("b", 1, 6), reject("a", 1, 3, 1), nack(0, "a", 1, 2), reject("a", 1, 5)), 1)
+		reject("b", 1, 6), reject("a", 1, 3, 1), reject("a", 1, 2), reject("a", 1, 5)))
 	same(t, settled.Dead, []ledger.Dead{
 		{From: 1, To: 3, Attempts: 1, Reason: "a"},
 		{From: 5, To: 5, Attempts: 1, Reason: "a"},

@@ -71,7 +71,7 @@ func TestUndecodablePayloadHasTheAttemptsOfItsGroup(t *testing.T) {
 			defer b.start(calls.of(withPolicy(rheo.Policy{MaxAttempts: attempts, OnLastFailure: failures.note}, succeed)), withoutBreaker).stop()
 			event := rheo.NewType[string]("export").New("", "all")
 			event.ID = "e1"
-			_, err := b.direct.Stream().Append(t.Context(), event)
+			_, err := b.direct.Stream().Append(b.t.Context(), event)
 			b.must(err)
 			b.pass(time.Minute)
 			expectEqual(t, "calls", calls.events(), []string{"e1/1", "e1/2", "e1/3"})
@@ -147,7 +147,7 @@ func TestCallWithinItsTypePolicyIsNotHanging(t *testing.T) {
 			b.appendJobs(exportJob, "e")
 			b.appendJobs(mailJob, "m")
 			b.pass(11*time.Minute + 30*time.Second)
-			info, err := b.direct.Info(t.Context())
+			info, err := b.direct.Info(b.t.Context())
 			b.must(err)
 			p := info.Processes[0]
 			if p.Activity.Running != 2 || p.Activity.Hanging != 1 || p.CallLimit < 12*time.Minute {
@@ -184,10 +184,10 @@ func TestReceiverFollowsALoweredLimit(t *testing.T) {
 		r := b.receiver(nil)
 		defer r.Close()
 		b.append("e1")
-		b.must(r.Settle(t.Context(), errJob, r.receive(1)...))
+		b.must(r.Settle(b.t.Context(), errJob, r.receive(1)...))
 		b.changeGroup(&rheo.GroupConfig{MaxAttempts: 1})
 		b.pass(2 * time.Minute)
-		b.must(r.Settle(t.Context(), errJob, r.receive(1)...))
+		b.must(r.Settle(b.t.Context(), errJob, r.receive(1)...))
 		expectEqual(t, "dead letters", b.deadLetters(), []string{"e1: disk full"})
 	})
 }
