@@ -129,6 +129,7 @@ func TestFinishedEventsLeaveNoFailures(t *testing.T) {
 	r := settleRequest(store.Settlement{Outcome: store.Retry, Reason: "again"}, s.fetchDue(t)...)
 	r.Settlements[0].Outcome = store.Acknowledge
 	r.Settlements[1].Outcome = store.Reject
+	r.Settlements[3].Outcome = store.Reject
 	s.expectRepair(t, store.GiveUpInFlight, 1, store.Range{From: 3, To: 3})
 	if err := joinErrors(s.Settle(t.Context(), r)); err != nil {
 		t.Fatal(err)

@@ -176,7 +176,7 @@ func TestBrokenBatchHandler(t *testing.T) {
 			run := b.startBatches(handler, &rheo.ConsumerOptions{BatchSize: 3})
 			time.Sleep(time.Second)
 			run.stop()
-			expectEqual(b.t, name, b.settlements(), []string{"retry e1", "retry e2", "retry e3"})
+			expectEqual(b.t, name, b.settlements(), []string{"reject e1", "reject e2", "reject e3"}) // their only attempt
 			if n := len(b.logs.at(slog.LevelError, "")); n != 1 {
 				b.t.Errorf("%s: %d errors logged", name, n)
 			}
