@@ -226,19 +226,21 @@ func (s *Stream) cancelIn(ctx context.Context, in *backend, key, name, version s
 	if err := cmp.Or(s.checkScheduling(ctx), checkText("key", key, store.MaxKeyBytes), checkName("name", name)); err != nil {
 		return false, err
 	}
-	if jobtable.IsInserted(s.name, name) && in.findJobPool() != nil {
-		return s.cancelWithJob(ctx, in.findJobTx(), key, name, version)
+	var conn jobtable.Conn = in.findJobPool()
+	if in.inTx {
+		conn = in.findJobTx()
+	}
+	if conn != nil {
+		stream, err := conn.FindStream(ctx, s.name)
+		if err != nil {
+			return false, err
+		}
+		if len(stream.Queues) > 0 {
+			return s.cancelWithJob(ctx, in, stream, key, name, version)
+		}
 	}
 	id, err := s.unschedule(ctx, in, key, name, version)
-	if id == "" {
-		return false, err
-	}
-	if in.inTx {
-		err = s.followCancelIn(ctx, in.findJobTx(), id)
-		return err == nil, err
-	}
-	s.followCancel(ctx, id)
-	return true, nil
+	return id != "", err
 }
 
 // unschedule returns the ID of the event, or "" if none was kept from being appended.
@@ -291,6 +293,11 @@ const (
 
 // scheduledPages yields the matching events in non-empty pages. An error is yielded last, without a page.
 func (s *Stream) scheduledPages(ctx context.Context, filter Filter) iter.Seq2[[]ScheduledEvent, error] {
+	return s.scheduledPagesIn(ctx, filter, jobtable.DueTimes{})
+}
+
+// scheduledPagesIn is like scheduledPages, but reads only the events that are due at the given times.
+func (s *Stream) scheduledPagesIn(ctx context.Context, filter Filter, due jobtable.DueTimes) iter.Seq2[[]ScheduledEvent, error] {
 	return func(yield func([]ScheduledEvent, error) bool) {
 		where, invalid := filter.parse()
 		if err := cmp.Or(s.checkScheduling(ctx), invalid); err != nil {
@@ -300,7 +307,8 @@ func (s *Stream) scheduledPages(ctx context.Context, filter Filter) iter.Seq2[[]
 		if slices.ContainsFunc(where, func(p store.Predicate) bool { return p.Field == "sequence" }) {
 			return
 		}
-		r := store.ScheduledRequest{Stream: s.name, Until: endTimestamp.Add(-time.Second), Limit: scheduledPageEvents, Bytes: scheduledPageBytes}
+		until := cmp.Or(due.To, endTimestamp.Add(-time.Second))
+		r := store.ScheduledRequest{Stream: s.name, AfterTime: due.From, Until: until, Limit: scheduledPageEvents, Bytes: scheduledPageBytes}
 		for {
 			page, err := s.client.store.Scheduled(ctx, r)
 			if err != nil {

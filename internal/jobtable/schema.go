@@ -1,6 +1,7 @@
 package jobtable
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,9 +59,9 @@ func (t *Table) Locate(ctx context.Context, conn Conn) (*Table, error) {
 	switch {
 	case t.dialect == Postgres:
 		short := Open(t.pool, table)
-		found, err = readValues[string](ctx, t, conn, "locate", t.names.Replace("{table}"), t.pool.Layout().Streams, short.names.Replace("{table}"))
+		found, err = t.lookUp(ctx, conn, "locate", t.names.Replace("{table}"), t.pool.Layout().Streams, short.names.Replace("{table}"))
 	case schema != "":
-		found, err = readValues[string](ctx, t, conn, "locate", schema)
+		found, err = t.lookUp(ctx, conn, "locate", schema)
 	}
 	if err != nil || len(found) == 0 {
 		return t, err
@@ -75,9 +76,24 @@ func joinName(schema, table string) string {
 	return schema + "." + table
 }
 
+func (t *Table) lookUp(ctx context.Context, conn Conn, name string, args ...any) (found []string, err error) {
+	statement := t.newStatement(name, args...)
+	statement.IsLookup = true
+	err = t.run(ctx, conn, Reading, readInto(statement, &found, scanValue[string]))
+	return found, err
+}
+
 func (t *Table) probe(ctx context.Context, name string) error {
-	_, err := t.hasAny(ctx, name)
+	_, err := t.lookUp(ctx, t.pool, name)
 	return err
+}
+
+// IsRecordedAs reports whether a stream's record means this table. If the recorded table is missing, only the names
+// without the schema count, because Locate can't tell where a table will be created again.
+func (t *Table) IsRecordedAs(ctx context.Context, recorded string) bool {
+	_, name := splitName(t.Name)
+	_, recordedName := splitName(recorded)
+	return t.Name == recorded || name == recordedName && errors.Is(Open(t.pool, recorded).probe(ctx, "probe"), ErrMissing)
 }
 
 // Upgrade brings an existing table up to date, and reports whether it had to. It looks first, because even a statement
@@ -87,36 +103,43 @@ func (t *Table) Upgrade(ctx context.Context) (wasOld bool, err error) {
 	if !IsRefusal(err) || errors.Is(err, ErrMissing) || t.probe(ctx, "probe_old") != nil {
 		return false, err
 	}
-	if err := t.runScript(ctx, scriptFiles[t.dialect].upgrade); err != nil {
-		return false, fmt.Errorf("cannot upgrade the job table %s: %w; run rheo migrate --job-table %[1]s as its owner, "+
-			"or add --print and apply the script", t.Name, err)
+	script := render(t.names, scriptFiles[t.dialect].upgrade)
+	if t.dialect == SQLite { // where a waiting writer blocks no reader
+		err = t.runScript(ctx, script)
+	} else {
+		err = t.pool.Alter(ctx, Alteration{Table: t.names.Replace("{table}"), Script: script, Probe: t.newStatement("probe").Text})
+	}
+	if probeErr := t.probe(ctx, "probe"); probeErr != nil { // otherwise another process may have done the work
+		return false, fmt.Errorf("cannot upgrade the job table %s: %w; run rheo migrate --job-table %[1]s as a user that may alter it, "+
+			"or add --print and apply the script", t.Name, cmp.Or(err, probeErr))
 	}
 	return true, nil
 }
 
-// Ensure creates the table or upgrades it.
-func (t *Table) Ensure(ctx context.Context) error {
+// Ensure creates the table or upgrades it. The table must have been located, and so is the result.
+func (t *Table) Ensure(ctx context.Context) (*Table, error) {
 	_, err := t.Upgrade(ctx)
 	isMissing := errors.Is(err, ErrMissing) // another process may be creating it
 	if !IsRefusal(err) || !isMissing && t.probe(ctx, "probe_old") == nil {
-		return err
+		return t, err
 	}
-	if err := t.runScript(ctx, scriptFiles[t.dialect].create); err != nil {
-		return fmt.Errorf("cannot use the table %s: %w; if it is missing, create it with the SQL from jobs.Schema and grant access to it; "+
-			"if it has other columns, choose another Options.Table, and see UPGRADING.md if it comes from a copy of jobs.go", t.Name, err)
+	err = t.runScript(ctx, render(t.names, scriptFiles[t.dialect].create))
+	if probeErr := t.probe(ctx, "probe"); probeErr != nil { // otherwise another process may have done the work
+		return nil, fmt.Errorf("cannot use the table %s: %w; if it is missing, create it with the SQL from jobs.Schema and grant access to it; "+
+			"if it has other columns, choose another Options.Table, and see UPGRADING.md if it comes from a copy of jobs.go", t.Name, cmp.Or(err, probeErr))
 	}
-	return nil
+	return t.Locate(ctx, t.pool)
 }
 
-// runScript succeeds if the table is up to date afterwards, even if that is another process's work. It never leaves a
-// table half done: PostgreSQL and SQLite run the script as one transaction, and on MySQL it has one statement per table.
-func (t *Table) runScript(ctx context.Context, parts []string) error {
+// runScript never leaves a table half done: PostgreSQL and SQLite run the script as one transaction, and on MySQL it has
+// one statement per table.
+func (t *Table) runScript(ctx context.Context, script string) error {
 	var statements []Statement
-	script := strings.TrimSpace(comment.ReplaceAllString(render(t.names, parts), ""))
+	script = strings.TrimSpace(comment.ReplaceAllString(script, ""))
 	for text := range strings.SplitSeq(strings.TrimSuffix(script, ";"), ";") {
 		statements = append(statements, Statement{Text: strings.TrimSpace(text)})
 	}
-	scriptErr := t.pool.RunTx(ctx, func(ctx context.Context, tx Tx) error {
+	return t.pool.RunTx(ctx, func(ctx context.Context, tx Tx) error {
 		if t.dialect == Postgres {
 			isDone, err := t.awaitTurn(ctx, tx)
 			if isDone || err != nil {
@@ -125,11 +148,6 @@ func (t *Table) runScript(ctx context.Context, parts []string) error {
 		}
 		return tx.Run(ctx, Writing, statements...)
 	})
-	err := t.probe(ctx, "probe")
-	if err != nil && scriptErr != nil {
-		return scriptErr
-	}
-	return err
 }
 
 // awaitTurn waits for other processes' scripts on PostgreSQL, and reports whether one has brought the table up to date.
