@@ -57,3 +57,15 @@ func TestPolicyWithoutConsumer(t *testing.T) {
 		}
 	}
 }
+
+func TestRheotestKnowsTheLastAttemptOfAPolicy(t *testing.T) {
+	job := rheo.NewType[int]("job")
+	fail := job.Handle(func(context.Context, *rheo.Delivery, int) error { return errors.New("down") })
+	handler := rheo.Route(fail.With(rheo.Policy{MaxAttempts: 40}))
+	for attempt, want := range map[int]string{30: "retry: down", 40: "reject: down"} {
+		result := rheotest.HandleWith(t, handler, job.New("", 1), &rheotest.Options{Attempt: attempt})
+		if result.String() != want || result.IsLastAttempt != (attempt == 40) {
+			t.Errorf("attempt %d: got %q, and IsLastAttempt is %t", attempt, result, result.IsLastAttempt)
+		}
+	}
+}

@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/consumer"
-	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -213,7 +211,7 @@ func ConsumeWith(tb testing.TB, group *rheo.Group, handler rheo.Handler, options
 	defer stop()
 	results := make(chan Result)
 	ended := make(chan struct{})
-	c := rheo.NewConsumer(group, recordResults(handler, readConfig(tb, group), func(r Result) {
+	consumer := rheo.NewConsumer(group, recordResults(handler, readConfig(tb, group), func(r Result) {
 		select {
 		case results <- r:
 		case <-ended:
@@ -223,7 +221,7 @@ func ConsumeWith(tb testing.TB, group *rheo.Group, handler rheo.Handler, options
 	go func() {
 		defer close(ended)
 		defer stop()
-		runErr = c.Run(ctx)
+		runErr = consumer.Run(ctx)
 	}()
 	all, err := collectResults(ctx, group, results)
 	stop()
@@ -293,6 +291,9 @@ func isConsumed(ctx context.Context, group *rheo.Group, hopeless map[[2]int64]bo
 
 var errExited = errors.New("the handler has ended its goroutine; in a handler, call t.Error instead of t.Fatal")
 
+// policyAttemptsKey is an alias, so that it equals the key for which a handler's context has its policy's MaxAttempts.
+type policyAttemptsKey = struct{ RheoPolicyAttempts bool }
+
 // recordResults wraps handler to record the result of every call, even one that panics or exits its goroutine.
 func recordResults(handler rheo.Handler, config *rheo.GroupConfig, record func(Result)) rheo.Handler {
 	return func(ctx context.Context, d *rheo.Delivery) error {
@@ -308,7 +309,8 @@ func recordResults(handler rheo.Handler, config *rheo.GroupConfig, record func(R
 			result.JobResult = *cmp.Or(output.result.Load(), new(string))
 			result.JobProgress = *cmp.Or(output.progress.Load(), new(string))
 			result.Panicked = result.Panicked || v != nil
-			limit := consumer.MaxAttemptsOf(rheohook.Jobs.LeaseOf(d))
+			policyLimit, _ := ctx.Value(policyAttemptsKey{}).(int)
+			limit := cmp.Or(policyLimit, config.MaxAttempts)
 			result.IsLastAttempt = limit > 0 && d.Attempt >= limit && !config.StrictOrder
 			if config.StrictOrder && result.Outcome == store.Reject && result.Interruption != GivenUp {
 				result.Outcome = store.Retry

@@ -16,6 +16,9 @@ import (
 // handlingKey is the context key for the *Lease or []*Lease being handled.
 type handlingKey struct{}
 
+// policyAttemptsKey is an alias, so that it equals the key that package rheotest declares.
+type policyAttemptsKey = struct{ RheoPolicyAttempts bool }
+
 // NewContext returns a context that carries the leases. Unlike [Lease.NewContext], it isn't cancelled when they end.
 func NewContext(ctx context.Context, leases ...*Lease) context.Context {
 	return context.WithValue(ctx, handlingKey{}, leases)
@@ -35,8 +38,11 @@ type leaseContext struct {
 }
 
 func (c *leaseContext) Value(key any) any {
-	if _, ok := key.(handlingKey); ok {
+	switch key.(type) {
+	case handlingKey:
 		return c.lease
+	case policyAttemptsKey:
+		return c.lease.PolicyAttempts()
 	}
 	return c.Context.Value(key)
 }
