@@ -119,13 +119,13 @@ func (m *model) checkLeaseUse(g *modelGroup, d *rheo.Delivery, err error) *model
 }
 
 func (e *modelEvent) applySettlement(s store.Settlement, now time.Time) {
-	switch {
-	case s.Outcome == store.Acknowledge:
+	switch s.Outcome {
+	case store.Acknowledge:
 		e.state = finished
-	case s.Outcome == store.Release:
+	case store.Release:
 		e.state = waiting
 		e.at = now.Add(s.Delay)
-	case s.Outcome == store.Retry:
+	case store.Retry:
 		e.state = waiting
 		e.at = now.Add(s.Delay)
 		e.reason = s.Reason
