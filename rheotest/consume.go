@@ -51,8 +51,7 @@ type Options struct {
 	// Interruption cancels the handler's context before it starts, with the same cause that a consumer would use.
 	// Optional.
 	Interruption Interruption
-	// HandlerTimeout is the consumer's HandlerTimeout. Raise it to test a [rheo.Policy] with a longer Timeout. Default:
-	// 15m.
+	// HandlerTimeout is the consumer's HandlerTimeout. Default: 15m.
 	HandlerTimeout time.Duration
 }
 
@@ -292,6 +291,9 @@ func isConsumed(ctx context.Context, group *rheo.Group, hopeless map[[2]int64]bo
 
 var errExited = errors.New("the handler has ended its goroutine; in a handler, call t.Error instead of t.Fatal")
 
+// policyAttemptsKey is an alias, so that it equals the key for which a handler's context has its policy's MaxAttempts.
+type policyAttemptsKey = struct{ RheoPolicyAttempts bool }
+
 // recordResults wraps handler to record the result of every call, even one that panics or exits its goroutine.
 func recordResults(handler rheo.Handler, config *rheo.GroupConfig, record func(Result)) rheo.Handler {
 	return func(ctx context.Context, d *rheo.Delivery) error {
@@ -307,7 +309,9 @@ func recordResults(handler rheo.Handler, config *rheo.GroupConfig, record func(R
 			result.JobResult = *cmp.Or(output.result.Load(), new(string))
 			result.JobProgress = *cmp.Or(output.progress.Load(), new(string))
 			result.Panicked = result.Panicked || v != nil
-			result.IsLastAttempt = config.MaxAttempts > 0 && d.Attempt >= config.MaxAttempts
+			policyLimit, _ := ctx.Value(policyAttemptsKey{}).(int)
+			limit := cmp.Or(policyLimit, config.MaxAttempts)
+			result.IsLastAttempt = limit > 0 && d.Attempt >= limit && !config.StrictOrder
 			if config.StrictOrder && result.Outcome == store.Reject && result.Interruption != GivenUp {
 				result.Outcome = store.Retry
 			}

@@ -72,7 +72,7 @@ func TestGivenUpEventEndsAsOneDeadLetter(t *testing.T) {
 				}
 			default:
 				item := Settlement{Ref: ref, Outcome: Ack + Outcome(random.IntN(4)), Continues: random.IntN(2) == 0}
-				settled := l.Settle([]Settlement{item}, 0)
+				settled := l.Settle([]Settlement{item})
 				if wasGivenUp && item.Outcome == Ack && settled.Held[0] {
 					t.Fatalf("seed %d: event %d was acknowledged after it was given up", seed, ref.Sequence)
 				}
@@ -101,7 +101,7 @@ func TestReleaseThatContinues(t *testing.T) {
 	l.Settle([]Settlement{
 		{Ref: Ref{Sequence: 1, Claim: 2}, Outcome: Release, Reason: "page 1", Continues: true},
 		{Ref: Ref{Sequence: 2, Claim: 2}, Outcome: Release, Reason: "page 1"},
-	}, 1)
+	})
 	for _, want := range []Run{{From: 1, To: 1, State: Available, Reason: "page 1"}, {From: 2, To: 2, State: Available, Strikes: 1}} {
 		if got := *l.findRun(want.From); got != want {
 			t.Errorf("%+v, want %+v", got, want)

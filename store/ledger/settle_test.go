@@ -30,24 +30,12 @@ func TestSettleOutcomes(t *testing.T) {
 			l.Claim(claim(1, 0, 3, high(3)))
 			held(t, l, nack(0, "", 1, 1, 2, 3))
 			l.Claim(claim(2, 10, 3, high(3)))
-			settled := l.Settle(c.batch, 3)
+			settled := l.Settle(c.batch)
 			same(t, slices.Contains(settled.Held, false), false)
 			same(t, settled.Dead, c.dead)
 			want(t, l, c.state)
 		})
 	}
-}
-
-func TestNackOfTheLastAttemptRejects(t *testing.T) {
-	t.Parallel()
-	l := ledger.New(0)
-	l.Claim(claim(1, 0, 3))
-	settled := l.Settle(nack(99, "boom", 1, 1, 2), 1)
-	same(t, settled, ledger.Settled{
-		Held: []bool{true, true},
-		Dead: []ledger.Dead{{From: 1, To: 2, Attempts: 1, Reason: "boom"}},
-	})
-	want(t, l, "2/3 | 3-3 leased 1 @10 #1 w")
 }
 
 func TestReleaseSpendsNoAttemptAndKeepsTheReason(t *testing.T) {
@@ -81,7 +69,7 @@ func TestSettleHoldsOnlyWhatIsLeasedUnderTheClaim(t *testing.T) {
 		}
 		want(t, l, before)
 	}
-	same(t, l.Settle(nil, 3), ledger.Settled{Held: []bool{}})
+	same(t, l.Settle(nil), ledger.Settled{Held: []bool{}})
 	same(t, held(t, l, ack(9, 3), ack(1, 3)), []bool{false, true}) // neither drags the other
 }
 
@@ -132,7 +120,7 @@ func TestDeadLettersAscendAndMerge(t *testing.T) {
 	l := ledger.New(0)
 	l.Claim(claim(1, 0, 6))
 	settled := l.Settle(slices.Concat(
-		reject("b", 1, 6), reject("a", 1, 3, 1), nack(0, "a", 1, 2), reject("a", 1, 5)), 1)
+		reject("b", 1, 6), reject("a", 1, 3, 1), reject("a", 1, 2), reject("a", 1, 5)))
 	same(t, settled.Dead, []ledger.Dead{
 		{From: 1, To: 3, Attempts: 1, Reason: "a"},
 		{From: 5, To: 5, Attempts: 1, Reason: "a"},
