@@ -33,23 +33,20 @@ func init() {
 		SimulateProcess:     func(c *Client) { c.consumers.SimulateProcess() },
 	}
 	storehook.RegisteredForJobs = storehook.JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, DrainResult, Health, TypeHandler]{
-		DescribeClient:   (*Client).describeForJobs,
-		ReadStreams:      (*Client).readJobStreams,
-		BindTx:           (*Client).bindJobTx,
-		PrepareEvent:     (*Stream).prepareJobEvent,
-		ParseFilter:      parseJobFilter,
-		Erase:            (*Stream).eraseCountingJobs,
-		FindEvents:       (*Stream).findJobEvents,
-		FindFates:        (*Group).findFates,
-		DropDeliverable:  (*Group).dropDeliverable,
-		FailDead:         (*Group).failDeadJobs,
-		SummarizeLetters: (*Group).summarizeLetters,
-		ListUnfinished:   (*Group).listUnfinished,
-		Reopen:           (*Group).reopenJobEvents,
-		WantAll:          func(g *Group) { g.rememberFilter(&Filter{}) },
-		LeaseOf:          func(d *Delivery) *lease.Lease { return d.held },
-		WithRecorder:     TypeHandler.withRecorder,
-		Attach:           func(c *Consumer, parts queueParts) { c.jobs = parts },
+		DescribeClient: (*Client).describeForJobs,
+		ReadStreams:    (*Client).readJobStreams,
+		BindTx:         (*Client).bindJobTx,
+		PrepareEvent:   (*Stream).prepareJobEvent,
+		ParseFilter:    parseJobFilter,
+		Erase:          (*Stream).eraseCountingJobs,
+		FindEvents:     (*Stream).findJobEvents,
+		FindFates:      (*Group).findFates,
+		ListUnfinished: (*Group).listUnfinished,
+		Reopen:         (*Group).reopenJobEvents,
+		WantAll:        func(g *Group) { g.rememberFilter(&Filter{}) },
+		LeaseOf:        func(d *Delivery) *lease.Lease { return d.held },
+		WithRecorder:   TypeHandler.withRecorder,
+		Attach:         func(c *Consumer, parts queueParts) { c.jobs = parts },
 	}
 }
 
@@ -87,7 +84,7 @@ func (c *Client) describeForJobs(ctx context.Context) (storehook.JobClient, erro
 	if pool == nil {
 		return storehook.JobClient{}, errNoJobs
 	}
-	return storehook.JobClient{Pool: pool, Logger: c.logger, Process: c.process}, nil
+	return storehook.JobClient{Pool: pool, Logger: c.logger, Process: c.process, Backgrounds: &c.jobBackgrounds}, nil
 }
 
 func (c *Client) bindJobTx(ctx context.Context, tx Tx) (jobtable.Tx, error) {

@@ -95,7 +95,7 @@ func (g *Group) openJobs(ctx context.Context, stream *jobtable.Stream) *groupJob
 
 // describeForJobs returns a stream that is enough to find and change rows. Adding one takes [jobtable.Conn.FindStream].
 func describeForJobs(info *StreamInfo) *jobtable.Stream {
-	stream := &jobtable.Stream{Name: info.Name, ID: info.ID, Partitions: info.Config.Partitions, MaxAge: info.Config.MaxAge}
+	stream := &jobtable.Stream{Name: info.Name, ID: info.ID, Partitions: info.Config.Partitions, MaxAge: info.Config.MaxAge, First: info.First}
 	for _, table := range info.JobTables {
 		stream.Queues = append(stream.Queues, jobtable.Queue(table))
 	}

@@ -168,6 +168,8 @@ func (g *Group) findFates(ctx context.Context, rows []*jobtable.Row) ([]jobtable
 		case isDead:
 			f.Kind = jobtable.Dead
 			f.Reason = letter.Reason
+		case snapshot.finished[at] && rows[i].IsFinished() && at.sequence < stream.First[at.partition]:
+			f.Kind = jobtable.Handled // how it ended no longer matters, and finding out would take a read for each job
 		case snapshot.finished[at]:
 			facts := eventFacts{group: &info, filter: filter, isFinished: true}
 			if err := g.explainFinished(ctx, &stream, &facts, f); err != nil {
@@ -205,39 +207,6 @@ func (g *Group) explainFinished(ctx context.Context, stream *StreamInfo, facts *
 	return nil
 }
 
-// dropDeliverable leaves out the jobs that a replay, a redrive or a late delivery could run again if they had no rows.
-func (g *Group) dropDeliverable(ctx context.Context, rows []*jobtable.Row) (spent []*jobtable.Row, err error) {
-	fates, offsets, err := g.placeJobs(ctx, rows)
-	if err != nil {
-		return nil, err
-	}
-	stream, err := g.stream.readInfo(ctx, g.stream.client.store)
-	if err != nil {
-		return nil, err
-	}
-	info, err := g.readInfo(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if stream.ID != rows[0].StreamID || len(info.Partitions) != len(stream.First) {
-		return nil, errGroupReplaced
-	}
-	trimmed := slices.DeleteFunc(offsets, func(at offset) bool { return at.sequence >= stream.First[at.partition] })
-	snapshot, err := g.readSnapshot(ctx, &info, trimmed)
-	if err != nil {
-		return nil, err
-	}
-	for i, f := range fates {
-		at := offset{f.Partition, f.Sequence}
-		_, isDead := snapshot.deadLetters[at]
-		hasNoEvent := f.Sequence == 0 && (f.Kind == jobtable.Gone || f.Kind == jobtable.Erased)
-		if hasNoEvent || snapshot.finished[at] && !isDead {
-			spent = append(spent, rows[i])
-		}
-	}
-	return spent, nil
-}
-
 // reopenJobEvents redelivers the events of jobs that are to run again, whatever the group's order.
 func (g *Group) reopenJobEvents(ctx context.Context, fates []jobtable.Fate) error {
 	offsets := make(map[store.RepairAction][]offset)
@@ -254,11 +223,6 @@ func (g *Group) reopenJobEvents(ctx context.Context, fates []jobtable.Fate) erro
 		}
 	}
 	return nil
-}
-
-func (g *Group) summarizeLetters(ctx context.Context) (count, lastFailedAt int64, err error) {
-	info, err := g.readInfo(store.AllowPending(ctx))
-	return info.DeadLetters, info.LastFailedAt.UnixMicro(), err
 }
 
 // listUnfinished yields the matching events that the group has yet to finish. It follows the order in which events move,

@@ -1,11 +1,10 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/jobtable"
@@ -14,117 +13,111 @@ import (
 
 // The workers publish the last job of a batch once its members have finished. Each checks a batch shortly after it has
 // handled one of the members. That misses a batch whose worker crashed just then, or whose last member was cancelled
-// elsewhere, so while any jobs are waiting, each worker also goes round all of them, a page per second. The sweep in
-// reconcile.go finds out that there are any, at no cost to a queue without batches.
+// elsewhere, so each client also goes round the waiting jobs, a page per class and second. A queue that has none is
+// surveyed only once per sweepInterval.
 
 const (
 	batchPause    = 100 * time.Millisecond // lets one check serve many members
 	batchInterval = time.Second
+	cannotPublish = "cannot start the last job of a batch; trying again"
 )
 
-// batchWatcher publishes the finished batches of all classes. It is safe for concurrent use.
-type batchWatcher struct {
-	queue        *queue
-	wake         chan struct{}
-	hasPublished atomic.Bool
-
-	mu    sync.Mutex
-	noted map[string]bool // the IDs of last jobs
+// noteBatch asks for a check of the batch with the given last job. The rounds follow up, in case it comes too early.
+func (c *companion) noteBatch(id string) {
+	c.workers.batchlessIn.Store(0)
+	c.mu.Lock()
+	c.noted[id] = true
+	c.mu.Unlock()
+	c.dispatch(cannotPublish, c.publishNoted)
 }
 
-func newBatchWatcher(queue *queue) *batchWatcher {
-	return &batchWatcher{queue: queue, wake: make(chan struct{}, 1), noted: make(map[string]bool)}
+func (c *companion) publishNoted(ctx context.Context) (err error) {
+	for ids := c.takeNoted(); len(ids) > 0 && err == nil; ids = c.takeNoted() {
+		err = c.workers.publish(ctx, ids)
+		timing.WaitUnlessEnded(batchPause, ctx.Done())
+	}
+	return err
 }
 
-// note asks for a check of the batch with the given last job, and starts the rounds.
-func (w *batchWatcher) note(id string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.noted[id] = true
-	timing.TrySend(w.wake)
-}
-
-func (w *batchWatcher) takeNoted() []string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	ids := slices.Collect(maps.Keys(w.noted))
-	clear(w.noted)
+func (c *companion) takeNoted() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	ids := slices.Collect(maps.Keys(c.noted))
+	clear(c.noted)
 	return ids
 }
 
-// keepPublishing is a [task] that never fails.
-func (w *batchWatcher) keepPublishing(ctx context.Context) error {
-	sweeps := w.newSweeps()
-	var nextPage <-chan time.Time // nil while no job is known to be waiting
-	for {
-		var err error
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-w.wake:
-			err = w.publish(ctx, w.takeNoted())
-			if nextPage == nil {
-				nextPage = time.After(batchInterval)
-			}
-		case <-nextPage:
-			var hasWaiting bool
-			hasWaiting, err = w.publishNextPages(ctx, sweeps)
-			nextPage = nil
-			if hasWaiting || err != nil {
-				nextPage = time.After(batchInterval)
-			}
-		}
-		if err != nil {
-			w.queue.byPriority[Normal].warn(ctx, "cannot start the last job of a batch; trying again", err)
-		}
-		timing.WaitUnlessEnded(batchPause, ctx.Done())
-	}
-}
-
-func (w *batchWatcher) newSweeps() map[*class]*jobtable.Sweep {
-	sweeps := make(map[*class]*jobtable.Sweep)
-	for _, c := range w.queue.list() {
-		sweeps[c] = &jobtable.Sweep{Status: jobtable.Waiting}
-	}
-	return sweeps
-}
-
-// publishAll makes one whole round.
-func (w *batchWatcher) publishAll(ctx context.Context) error {
-	for sweeps := w.newSweeps(); len(sweeps) > 0; {
-		if _, err := w.publishNextPages(ctx, sweeps); err != nil {
-			return err
-		}
-		maps.DeleteFunc(sweeps, func(_ *class, s *jobtable.Sweep) bool { return s.IsAtStart() })
-	}
-	return nil
-}
-
-func (w *batchWatcher) publishNextPages(ctx context.Context, sweeps map[*class]*jobtable.Sweep) (hasWaiting bool, err error) {
-	listing, cancel := context.WithTimeout(ctx, maxCallTime)
-	defer cancel()
-	var ids []string
-	for c, sweep := range sweeps {
-		stream := c.known.Load()
-		if stream == nil { // the class doesn't exist
-			continue
-		}
-		hasWaiting = hasWaiting || !sweep.IsAtStart()
-		pages, err := c.table.AdvanceSweeps(listing, stream.ID, jobtable.ListSize, sweep)
-		if err != nil {
-			return false, err
-		}
-		for _, r := range pages[jobtable.Waiting] {
-			ids = append(ids, r.ID)
-		}
-	}
-	return hasWaiting || len(ids) > 0, w.publish(ctx, ids)
-}
-
-func (w *batchWatcher) publish(ctx context.Context, ids []string) error {
+func (w *workers) publish(ctx context.Context, ids []string) error {
 	hasPublished, err := w.queue.publishReady(ctx, ids)
 	if hasPublished {
 		w.hasPublished.Store(true)
 	}
 	return err
+}
+
+// batchRounds remembers how far the rounds have got in each stream.
+type batchRounds struct{ sweeps map[string]*jobtable.Sweep }
+
+// findReady covers all classes of each member's queue, because a drain's classes end at different times.
+func (b *batchRounds) findReady(ctx context.Context, members []*companion) error {
+	period := time.Now().Truncate(sweepInterval).Unix() // the same for all queues, so that they share a survey
+	members = filter(members, func(c *companion) bool { return c.workers.batchlessIn.Swap(period) != period })
+	classes := listSiblings(members)
+	waiting, err := survey(ctx, classes, jobtable.SurveyWaiting)
+	sweeps := make(map[string]*jobtable.Sweep)
+	for _, c := range classes {
+		id := c.findStreamID()
+		if _, hasWaiting := waiting[id]; hasWaiting || err != nil {
+			c.workers.batchlessIn.Store(0)
+			sweeps[id] = cmp.Or(b.sweeps[id], &jobtable.Sweep{StreamID: id, Status: jobtable.Waiting})
+		}
+	}
+	if err != nil || len(sweeps) == 0 {
+		return err
+	}
+	b.sweeps = sweeps
+	ids, err := listWaiting(ctx, members[0].table, slices.Collect(maps.Values(sweeps)))
+	if err != nil {
+		return err
+	}
+	ready, err := members[0].table.ListReady(ctx, ids)
+	for _, r := range ready {
+		for _, c := range members {
+			if c.workers.queue.find(r.Stream) != nil {
+				c.noteBatch(r.ID)
+			}
+		}
+	}
+	return err
+}
+
+// listWaiting returns the IDs on the next page of each sweep.
+func listWaiting(ctx context.Context, table *jobtable.Table, sweeps []*jobtable.Sweep) (ids []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
+	defer cancel()
+	pages, err := table.AdvanceSweeps(ctx, jobtable.ListSize, sweeps)
+	for _, r := range slices.Concat(pages...) {
+		ids = append(ids, r.ID)
+	}
+	return ids, err
+}
+
+// publishAll makes one whole round of the queue's waiting jobs.
+func (w *workers) publishAll(ctx context.Context) error {
+	var sweeps []*jobtable.Sweep
+	for _, c := range w.companions {
+		if id := c.findStreamID(); id != "" {
+			sweeps = append(sweeps, &jobtable.Sweep{StreamID: id, Status: jobtable.Waiting})
+		}
+	}
+	for ; len(sweeps) > 0; sweeps = slices.DeleteFunc(sweeps, (*jobtable.Sweep).IsAtStart) {
+		ids, err := listWaiting(ctx, w.own.table, sweeps)
+		if err == nil {
+			err = w.publish(ctx, ids)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -19,29 +20,57 @@ type companion struct {
 	*class
 	consumer     *rheo.Consumer
 	inPool       *consumer.Class
-	batches      *batchWatcher
-	isRunning    atomic.Bool
+	workers      *workers
+	runTasks     atomic.Pointer[taskGroup] // those of the queue's Run, while that is running the class
 	hasOneWorker bool
 
-	hasOnlyJobs bool         // no delivery is an ordinary event
-	maxAge      atomic.Int64 // the stream's; set only for a table from Open
+	hasOnlyJobs bool                            // no delivery is an ordinary event
+	settings    atomic.Pointer[jobtable.Stream] // nil unless the table is from Open and the class exists
 
 	// consumed is the stream of the consumer's current run, which ends if that stream is deleted. A late handler must
 	// not add its job to a new stream of the same name.
 	consumed atomic.Pointer[jobtable.Stream]
 	finding  sync.Mutex
 	unended  unendedEvents
+
+	mu     sync.Mutex
+	chores *taskGroup      // runs what the client's loops dispatch; nil unless the consumer is running
+	noted  map[string]bool // the last jobs of the batches to check
+	busy   sync.Map        // the warnings of the running chores
+
+	// Each of these belongs to one kind of chore.
+	letters   letterSummary
+	sweeps    []*jobtable.Sweep
+	removals  []*jobtable.Removal
+	keptAllAt atomic.Pointer[jobtable.Stream] // the settings with which no expired job could be removed
 }
 
+// Start implements [storehook.Companion].
 func (c *companion) Start(ctx context.Context) (stop func()) {
 	c.consumed.Store(nil)
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	running.Go(func() { c.keepReconciling(ctx) })
+	c.workers.batchlessIn.Store(0)
+	_, chores := newTaskGroup(ctx)
+	c.setChores(chores)
+	c.findBackground().join(ctx, c)
 	return func() {
-		cancel()
-		running.Wait()
+		c.setChores(nil)
+		_ = chores.stop() // they log their errors
+		c.findBackground().leave(c)
 	}
+}
+
+func (c *companion) setChores(chores *taskGroup) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.chores = chores
+}
+
+// findStreamID returns "" if the class has never been seen to exist.
+func (c *companion) findStreamID() string {
+	if stream := cmp.Or(c.consumed.Load(), c.settings.Load(), c.known.Load()); stream != nil {
+		return stream.ID
+	}
+	return ""
 }
 
 func (c *companion) findStream(ctx context.Context) (*jobtable.Stream, error) {
@@ -89,7 +118,7 @@ func (c *companion) Record(ctx context.Context, d *rheo.Delivery, work handlerWo
 			c.unended.add(&d.Event)
 		}
 		if batchID != "" {
-			c.batches.note(batchID)
+			c.noteBatch(batchID)
 		}
 	}()
 	result := c.newRun(d, c).record(ctx, work)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"sync"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/consumer"
@@ -17,11 +18,16 @@ const maxDrainRounds = 5
 func (w *workers) Drain(ctx context.Context) (total rheo.DrainResult, err error) {
 	action := "drain the queue " + w.own.stream.Name()
 	calls := &consumer.DrainCalls{Logger: w.own.logger}
-	var existing []*companion
-	err = calls.Call(ctx, func(ctx context.Context) (err error) {
-		existing, err = w.prepare(ctx)
-		return err
-	})
+	startedAt := time.Now()
+	var groups map[*companion]*rheo.GroupInfo // for the clean-up
+	err = calls.Call(ctx, w.prepare)
+	existing := w.listExisting()
+	if err == nil && w.queue.isFromOpen {
+		err = calls.Call(ctx, func(ctx context.Context) (err error) {
+			groups, err = readGroups(ctx, existing)
+			return err
+		})
+	}
 	if errkind.Reason(err) == "canceled" { // a shutdown isn't a failure
 		return rheo.DrainResult{Interrupted: true}, nil
 	}
@@ -29,17 +35,17 @@ func (w *workers) Drain(ctx context.Context) (total rheo.DrainResult, err error)
 		return total, wrapError(action, err)
 	}
 	for range maxDrainRounds {
-		w.batches.hasPublished.Store(false)
+		w.hasPublished.Store(false)
 		if err := w.drainClasses(ctx, existing, &total); err != nil || total.Interrupted {
 			return total, err
 		}
-		err = calls.Repeat(ctx, w.batches.publishAll)
-		if err != nil || !w.batches.hasPublished.Load() {
+		err = calls.Repeat(ctx, w.publishAll)
+		if err != nil || !w.hasPublished.Load() {
 			break
 		}
 	}
-	for i := 0; i < len(existing) && err == nil; i++ {
-		err = calls.Repeat(ctx, existing[i].removeAllExpired)
+	if err == nil && w.queue.isFromOpen {
+		err = calls.Repeat(ctx, func(ctx context.Context) error { return w.removeAfterDrain(ctx, groups, startedAt) })
 	}
 	total.Interrupted = ctx.Err() != nil
 	if total.Interrupted { // the next drain does the rest
@@ -48,11 +54,9 @@ func (w *workers) Drain(ctx context.Context) (total rheo.DrainResult, err error)
 	return total, wrapError(action, err)
 }
 
-// drainClasses adds the result of one round to total. Batches are published meanwhile, because a drain that always runs
-// into its deadline would otherwise never get to them.
+// drainClasses adds the result of one round to total.
 func (w *workers) drainClasses(ctx context.Context, companions []*companion, total *rheo.DrainResult) error {
 	_, tasks := newTaskGroup(ctx)
-	tasks.start(w.batches.keepPublishing)
 	results := make([]rheo.DrainResult, len(companions))
 	var draining sync.WaitGroup
 	for i, c := range companions {

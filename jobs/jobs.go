@@ -115,8 +115,7 @@ type class struct {
 
 	// known is the stream as this process last read it. A statement that adds a row checks that it still exists.
 	known    atomic.Pointer[jobtable.Stream]
-	running  *runningJobs // of all classes
-	warnedAt sync.Map     // an *atomic.Int64 in Unix seconds for each message
+	warnedAt sync.Map // an *atomic.Int64 in Unix seconds for each message
 }
 
 // New is like [Open] for a group that you have created yourself, but its table has no priorities and removes no old
@@ -149,7 +148,7 @@ func New[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], 
 func newClass(client storehook.JobClient, group *rheo.Group) *class {
 	stream := group.Stream()
 	logger := client.Logger.With(slog.String("stream", stream.Name()), slog.String("group", group.Name()))
-	return &class{client: client, group: group, stream: stream, logger: logger, running: new(runningJobs)}
+	return &class{client: client, group: group, stream: stream, logger: logger}
 }
 
 func openClass[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], name string) (*class, error) {

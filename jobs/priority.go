@@ -63,7 +63,6 @@ func (c *class) newPriorityClass(priority Priority) *class {
 	class := newClass(c.client, stream.Group(c.group.Name()))
 	class.table = c.table
 	class.classOf = c.stream.Name()
-	class.running = c.running
 	return class
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/internal/rheohook"
+	"github.com/rheo-go/rheo/store"
 )
 
 // An event can end without its handler knowing: it keeps crashing the process, or an operator gives it up in flight or
@@ -24,41 +25,17 @@ const (
 	letterInterval = 2500 * time.Millisecond
 	sweepInterval  = 10 * time.Second
 	sweepPage      = 50
+
+	cannotCheckLetters = "cannot compare the jobs with the dead letters; trying again"
+	cannotSweep        = "cannot compare the jobs with their events; trying again"
 )
 
-// keepReconciling returns when ctx is cancelled. No error ends the consumer.
-func (c *companion) keepReconciling(ctx context.Context) {
-	var known letterSummary
-	var sweeps []*jobtable.Sweep
-	for _, status := range []string{jobtable.Waiting, jobtable.Running, jobtable.Queued, jobtable.Retrying, jobtable.Cancelled} {
-		sweeps = append(sweeps, &jobtable.Sweep{Status: status})
-	}
-	const message = "cannot compare the jobs with their events; trying again"
-	var tasks sync.WaitGroup
-	tasks.Go(func() { c.repeat(ctx, letterInterval, message, func() error { return c.checkLetters(ctx, &known) }) })
-	c.repeat(ctx, sweepInterval, message, func() error { return c.advanceSweeps(ctx, sweepInterval, sweeps) })
-	tasks.Wait()
-}
-
-// repeat is like repeatAfterWait, but takes the first step at once and logs the errors.
-func (c *companion) repeat(ctx context.Context, interval time.Duration, warning string, step func() error) {
-	stepOrWarn := func(ctx context.Context) {
-		if err := step(); err != nil {
-			c.warn(ctx, warning, err)
-		}
-	}
-	if ctx.Err() == nil {
-		stepOrWarn(ctx)
-	}
-	repeatAfterWait(ctx, interval, stepOrWarn)
-}
-
-// AfterDrain checks the oldest jobs that are due but unfinished, because a drain is often over before keepReconciling has
+// AfterDrain checks the oldest jobs that are due but unfinished, because a drain is often over before the loops have
 // done anything. A running job may belong to another process that has committed and has yet to save the result, so only
 // a dead letter ends it.
 func (c *companion) AfterDrain(ctx context.Context) {
-	err := c.checkLetters(ctx, new(letterSummary))
-	err = errors.Join(err, c.advanceSweeps(ctx, 0, []*jobtable.Sweep{{Status: jobtable.Queued}, {Status: jobtable.Retrying}}))
+	err := c.failDead(ctx, c.unended.list())
+	err = errors.Join(err, c.advanceSweeps(ctx, 0, newSweeps(jobtable.Queued, jobtable.Retrying)))
 	if err != nil {
 		c.warn(ctx, "cannot compare the jobs with their events; the next run tries again", err)
 	}
@@ -89,24 +66,65 @@ func (u *unendedEvents) list() []*match.Event {
 	return events
 }
 
+func (u *unendedEvents) isEmpty() bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return len(u.previous)+len(u.latest) == 0
+}
+
 // letterSummary changes when a group gets a dead letter.
 type letterSummary struct{ count, lastFailedAt int64 }
 
-func (c *companion) checkLetters(ctx context.Context, known *letterSummary) error {
+func findNewLetters(ctx context.Context, members []*companion) error {
+	running, err := survey(ctx, members, jobtable.SurveyRunning)
+	if err != nil {
+		return err
+	}
+	groups, err := readGroups(ctx, filter(members, func(c *companion) bool {
+		_, hasRunning := running[c.findStreamID()]
+		return hasRunning || !c.unended.isEmpty()
+	}))
+	for c, info := range groups {
+		summary := letterSummary{info.DeadLetters, info.LastFailedAt.UnixMicro()}
+		c.dispatch(cannotCheckLetters, func(ctx context.Context) error {
+			events := c.unended.list()
+			if summary == c.letters || summary.count == 0 {
+				return nil
+			}
+			err := c.failDead(ctx, events)
+			if err == nil {
+				c.letters = summary
+			}
+			return err
+		})
+	}
+	return err
+}
+
+// readGroups takes one call for any number of classes, and leaves out those whose groups are gone.
+func readGroups(ctx context.Context, companions []*companion) (map[*companion]*rheo.GroupInfo, error) {
+	groups := make(map[*companion]*rheo.GroupInfo)
+	if len(companions) == 0 {
+		return groups, nil
+	}
+	infos, err := companions[0].stream.Client().Groups(store.AllowPending(ctx), listStreamNames(companions)...)
+	for _, c := range companions {
+		for i := range infos {
+			if infos[i].Stream == c.stream.Name() && infos[i].Name == c.group.Name() {
+				groups[c] = &infos[i]
+			}
+		}
+	}
+	return groups, err
+}
+
+// failDead marks the running jobs, and those of the events, as failed if they have dead letters.
+func (c *companion) failDead(ctx context.Context, events []*match.Event) error {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
 	stream, err := c.findStream(ctx)
 	if err != nil {
 		return err
-	}
-	var summary letterSummary
-	summary.count, summary.lastFailedAt, err = rheohook.Jobs.SummarizeLetters(c.group, ctx)
-	if err != nil {
-		return err
-	}
-	events := c.unended.list()
-	if summary == *known || summary.count == 0 {
-		return nil
 	}
 	rows, err := c.table.FindRows(ctx, stream, c.group.Name(), events)
 	if err != nil {
@@ -120,11 +138,44 @@ func (c *companion) checkLetters(ctx context.Context, known *letterSummary) erro
 		rows = append(rows, running...)
 	}
 	rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return r.IsFinished() || r.Group != c.group.Name() })
-	if err := rheohook.Jobs.FailDead(c.group, ctx, rows); err != nil {
+	if len(rows) == 0 {
+		return nil
+	}
+	fates, err := rheohook.Jobs.FindFates(c.group, store.AllowPending(ctx), rows)
+	if err != nil {
 		return err
 	}
-	*known = summary
-	return nil
+	for i := range fates {
+		if fates[i].Kind != jobtable.Dead {
+			fates[i].Kind = jobtable.Unknown
+		}
+	}
+	_, err = jobtable.ConcludeAll(ctx, rows, fates)
+	return err
+}
+
+func newSweeps(statuses ...string) (sweeps []*jobtable.Sweep) {
+	for _, status := range statuses {
+		sweeps = append(sweeps, &jobtable.Sweep{Status: status})
+	}
+	return sweeps
+}
+
+func findOverdue(ctx context.Context, members []*companion) error {
+	earliest, err := survey(ctx, members, jobtable.SurveyDue)
+	for _, c := range members {
+		dueAt, hasJobs := earliest[c.findStreamID()]
+		switch {
+		case hasJobs && time.Since(dueAt) > sweepInterval:
+			c.dispatch(cannotSweep, func(ctx context.Context) error { return c.advanceSweeps(ctx, sweepInterval, c.sweeps) })
+		case c.consumed.Load() == nil: // the stream may have been replaced, or have yet to record the queue
+			c.dispatch(cannotSweep, func(ctx context.Context) error {
+				_, err := c.findStream(ctx)
+				return err
+			})
+		}
+	}
+	return err
 }
 
 // advanceSweeps reconciles the jobs that are due but haven't changed for quietTime. Each sweep stops once it has checked a
@@ -145,19 +196,15 @@ func (c *companion) sweepPages(ctx context.Context, quietSince time.Time, sweeps
 		return nil, err
 	}
 	for _, s := range sweeps {
-		if s.Status != jobtable.Waiting {
-			s.DueBefore = quietSince
-		}
+		s.StreamID = stream.ID
+		s.DueBefore = quietSince
 	}
-	pages, err := c.table.AdvanceSweeps(ctx, stream.ID, sweepPage, sweeps...)
+	pages, err := c.table.AdvanceSweeps(ctx, sweepPage, sweeps)
 	if err != nil {
 		return nil, err
 	}
-	for _, r := range pages[jobtable.Waiting] {
-		c.batches.note(r.ID)
-	}
-	for _, s := range sweeps {
-		concluded, concludeErr := c.concludeQuiet(ctx, pages[s.Status], quietSince)
+	for i, s := range sweeps {
+		concluded, concludeErr := c.concludeQuiet(ctx, pages[i], quietSince)
 		err = errors.Join(err, concludeErr)
 		if concluded > 0 && !s.IsAtStart() {
 			next = append(next, s)
@@ -167,9 +214,7 @@ func (c *companion) sweepPages(ctx context.Context, quietSince time.Time, sweeps
 }
 
 func (c *companion) concludeQuiet(ctx context.Context, rows []*jobtable.Row, quietSince time.Time) (concluded int, err error) {
-	rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool {
-		return r.Group != c.group.Name() || r.UpdatedAt >= quietSince.UnixMicro() || r.Status == jobtable.Waiting
-	})
+	rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return r.Group != c.group.Name() || r.UpdatedAt >= quietSince.UnixMicro() })
 	if len(rows) == 0 {
 		return 0, nil
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
@@ -43,51 +44,104 @@ func (c *class) removeOld(ctx context.Context, age time.Duration) (removed int64
 	return removed, nil
 }
 
-// keepRemoving is the [task] that cleans up a queue from Open. Each step ends at the first page of which nothing may go, so
-// that rows that have to stay cost next to nothing.
-func (c *companion) keepRemoving(ctx context.Context) error {
-	all := jobtable.NewRemovals()
-	c.repeat(ctx, sweepInterval, "cannot remove old jobs; trying again", func() (err error) {
-		removed := int64(1)
-		for next := all; removed > 0 && len(next) > 0 && err == nil; {
-			removed, next, err = c.removeExpired(ctx, next)
-		}
+// Some expired jobs have to stay, such as failed ones with dead letters. To keep them from costing anything much, a class
+// stops at the first page of which nothing may go. It then takes turns with all such classes until its log is trimmed.
+
+const cannotRemove = "cannot remove old jobs; trying again"
+
+type removalRounds struct{ turn int }
+
+func (r *removalRounds) findExpired(ctx context.Context, members []*companion) error {
+	members = filter(members, (*companion).isCleanedUp)
+	earliest, err := survey(ctx, members, jobtable.SurveyFinished)
+	if err != nil || len(members) == 0 {
 		return err
-	})
-	return nil
+	}
+	var stuck []*companion
+	for _, c := range members {
+		finishedAt, hasFinished := earliest[c.findStreamID()]
+		settings := c.settings.Load()
+		if !hasFinished || settings == nil || settings.MaxAge <= 0 || time.Since(finishedAt) < settings.MaxAge {
+			continue
+		}
+		if before := c.keptAllAt.Load(); before != nil && slices.Equal(before.First, settings.First) {
+			stuck = append(stuck, c)
+		} else {
+			c.dispatch(cannotRemove, c.removeSome)
+		}
+	}
+	if len(stuck) > 0 {
+		r.turn++
+		c := stuck[r.turn%len(stuck)]
+		c.dispatch(cannotRemove, c.removeSome)
+	}
+	return members[0].table.RemoveLeftoverKeys(ctx)
 }
 
-// removeAllExpired is for a drain, which can't leave the rest to a later step.
-func (c *companion) removeAllExpired(ctx context.Context) (err error) {
-	for next := jobtable.NewRemovals(); len(next) > 0 && err == nil; {
-		_, next, err = c.removeExpired(ctx, next)
-	}
-	if jobtable.IsRefusal(err) { // the jobs have run nevertheless
-		c.warn(ctx, "cannot remove old jobs", err)
-		return nil
+func (c *companion) removeSome(ctx context.Context) error {
+	settings := c.settings.Load()
+	removed, err := c.removeExpired(ctx, settings, c.removals, false)
+	if removed > 0 {
+		c.keptAllAt.Store(nil)
+	} else if err == nil {
+		c.keptAllAt.Store(settings)
 	}
 	return err
 }
 
-func (c *companion) removeExpired(ctx context.Context, removals []*jobtable.Removal) (removed int64, next []*jobtable.Removal, err error) {
-	maxAge := time.Duration(c.maxAge.Load())
-	if maxAge <= 0 {
-		return 0, nil, nil
+// removeExpired stops at the first page of which nothing may go, unless isThorough is true.
+func (c *companion) removeExpired(ctx context.Context, settings *jobtable.Stream, removals []*jobtable.Removal, isThorough bool) (total int64, err error) {
+	if settings == nil || settings.MaxAge <= 0 {
+		return 0, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
-	defer cancel()
-	stream, err := c.findStream(ctx)
-	if err != nil {
-		return 0, nil, err
+	choose := func(ctx context.Context, rows []*jobtable.Row) ([]*jobtable.Row, error) {
+		return c.chooseSpent(ctx, settings, rows)
 	}
-	return c.table.RemovePage(ctx, stream.ID, time.Now().Add(-maxAge), removals, c.chooseExpired)
+	for removed := int64(1); (removed > 0 || isThorough) && len(removals) > 0 && err == nil; total += removed {
+		limited, cancel := context.WithTimeout(ctx, maxCallTime)
+		removed, removals, err = c.table.RemovePage(limited, settings.ID, time.Now().Add(-settings.MaxAge), removals, choose)
+		cancel()
+	}
+	return total, err
 }
 
-func (c *companion) chooseExpired(ctx context.Context, rows []*jobtable.Row) ([]*jobtable.Row, error) {
-	rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return r.Group != c.group.Name() || r.HasFailedWithoutLetter() })
-	rows, err := c.table.DropAwaited(ctx, rows)
+// chooseSpent leaves out the jobs that a batch still needs, and those that a replay, a redrive or a late delivery could run
+// again if they had no rows.
+func (c *companion) chooseSpent(ctx context.Context, settings *jobtable.Stream, rows []*jobtable.Row) (spent []*jobtable.Row, err error) {
+	isInLog := func(partition int, sequence int64) bool { return sequence > 0 && sequence >= settings.First[partition] }
+	rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool {
+		return r.Group != c.group.Name() || r.HasFailedWithoutLetter() || isInLog(r.Partition, r.Sequence)
+	})
+	rows, err = c.table.DropAwaited(ctx, rows)
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
-	return rheohook.Jobs.DropDeliverable(c.group, ctx, rows)
+	fates, err := rheohook.Jobs.FindFates(c.group, ctx, rows)
+	for i, f := range fates {
+		if f.Kind > jobtable.Dead && !isInLog(f.Partition, f.Sequence) {
+			spent = append(spent, rows[i])
+		}
+	}
+	return spent, err
+}
+
+// removeAfterDrain takes the groups as they were when the drain started. No drain can remember which jobs had to stay, so
+// only the first of a day, and the first after a discard, look past them.
+func (w *workers) removeAfterDrain(ctx context.Context, groups map[*companion]*rheo.GroupInfo, startedAt time.Time) error {
+	err := w.prepare(ctx) // the drain has trimmed the logs
+	for c, info := range groups {
+		lastRun := startedAt.Add(-info.Idle)
+		isThorough := lastRun.Before(time.Now().Truncate(24*time.Hour)) || lastRun.Before(info.History.DiscardedAt)
+		if err == nil {
+			_, err = c.removeExpired(ctx, c.settings.Load(), jobtable.NewRemovals(), isThorough)
+		}
+	}
+	if err == nil {
+		err = w.own.table.RemoveLeftoverKeys(ctx)
+	}
+	if jobtable.IsRefusal(err) { // the jobs have run nevertheless
+		w.own.warn(ctx, "cannot remove old jobs", err)
+		return nil
+	}
+	return err
 }

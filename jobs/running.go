@@ -10,9 +10,9 @@ import (
 	"github.com/rheo-go/rheo/internal/timing"
 )
 
-// One goroutine polls for the cancellations of all the jobs that a table is running in this process, and another saves their
-// progress. The first job starts them and the last one stops them, so that they also work in a consumer that the table didn't
-// make.
+// One goroutine polls for the cancellations of all the jobs that a client is running from a SQL table, and another saves
+// their progress. The first job starts them and the last one stops them, so that they also work in a consumer that the queue
+// didn't make.
 
 const cancelInterval = 400 * time.Millisecond
 
@@ -25,7 +25,7 @@ type runningJobs struct {
 
 // watchRun cancels the run's context if its job is cancelled before end is called.
 func (c *class) watchRun(ctx context.Context, r *run) (end func()) {
-	running := c.running
+	running := &c.findBackground().running
 	running.mu.Lock()
 	defer running.mu.Unlock()
 	if running.count == 0 {
@@ -84,7 +84,7 @@ func (c *class) startPolling(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var polling sync.WaitGroup
 	polling.Go(func() { repeatAfterWait(ctx, cancelInterval, c.cancelRuns) })
-	polling.Go(func() { repeatAfterWait(ctx, progressInterval, c.running.saveProgress) })
+	polling.Go(func() { repeatAfterWait(ctx, progressInterval, c.findBackground().running.saveProgress) })
 	return func() {
 		cancel()
 		polling.Wait()
@@ -107,7 +107,7 @@ func (c *class) cancelRuns(ctx context.Context) {
 	// Jobs continue while the database is unreachable, which the consumer reports.
 	stopping, _ := c.table.ListStopping(limited)
 	for _, job := range stopping {
-		r := c.running.find(job.ID)
+		r := c.findBackground().running.find(job.ID)
 		if r != nil {
 			r.cancel(ErrCancelled)
 		}

@@ -47,7 +47,7 @@ func (r *run) findOwner(ctx context.Context) (*jobtable.Stream, error) {
 func (r *run) startRow(ctx context.Context) (row *jobtable.Row, err error) {
 	d := r.delivery
 	id := r.owner.JobID(d.ID)
-	r.running.awaitSave(ctx, id)
+	r.findBackground().running.awaitSave(ctx, id)
 	if id == d.ID && jobtable.IsInserted(r.owner.Name, id) && d.Attempt == 1 && d.Progress == "" {
 		row, err = r.startInserted(ctx, id)
 		if row != nil || err != nil {

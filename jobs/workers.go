@@ -3,7 +3,8 @@ package jobs
 import (
 	"context"
 	"errors"
-	"time"
+	"slices"
+	"sync/atomic"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/consumer"
@@ -32,11 +33,15 @@ func (t *Table[X]) Run(ctx context.Context, handler rheo.Handler, options *rheo.
 // NewConsumer returns the consumer that [Table.Run] would run. Use it to run several queues with [rheo.RunAll], or to call
 // [rheo.Consumer.Drain], which covers all priorities and the last job of every batch that has finished.
 func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptions) *rheo.Consumer {
-	w := &workers{queue: t.queue, own: t.own, batches: newBatchWatcher(t.queue)}
+	w := &workers{queue: t.queue, own: t.own}
 	hasOneWorker := options != nil && options.Concurrency == 1
 	pool := new(consumer.Pool)
 	for _, class := range t.queue.list() {
-		c := &companion{class: class, batches: w.batches, inPool: pool.AddClass(), hasOneWorker: hasOneWorker, hasOnlyJobs: t.queue.isFromOpen}
+		c := &companion{
+			class: class, workers: w, inPool: pool.AddClass(), hasOneWorker: hasOneWorker, hasOnlyJobs: t.queue.isFromOpen,
+			noted: make(map[string]bool), removals: jobtable.NewRemovals(),
+			sweeps: newSweeps(jobtable.Running, jobtable.Queued, jobtable.Retrying, jobtable.Cancelled),
+		}
 		c.consumer = rheo.NewConsumer(class.group, handler, options)
 		rheohook.Jobs.Attach(c.consumer, queueParts{Companion: c, Class: c.inPool})
 		w.companions = append(w.companions, c)
@@ -53,56 +58,58 @@ type workers struct {
 	queue      *queue
 	own        *class
 	companions []*companion // the most urgent first
-	batches    *batchWatcher
+
+	hasPublished atomic.Bool  // the last job of a batch
+	batchlessIn  atomic.Int64 // the period in which a survey has found no waiting jobs
 }
 
 func (w *workers) Run(ctx context.Context) error {
-	existing, err := w.prepare(ctx)
+	err := w.prepare(ctx)
 	for failures := 1; errkind.IsTemporary(err) && ctx.Err() == nil; failures++ {
 		w.own.warn(ctx, cannotPrepare, err)
 		timing.WaitUnlessEnded(timing.StoreBackoff.Delay(failures), ctx.Done())
-		existing, err = w.prepare(ctx)
+		err = w.prepare(ctx)
 	}
 	if err != nil && ctx.Err() == nil {
 		return wrapError("run the queue "+w.own.stream.Name(), err)
 	}
 	ctx, tasks := newTaskGroup(ctx)
-	for _, c := range existing {
+	for _, c := range w.listExisting() {
 		c.startRun(tasks)
 	}
-	tasks.start(w.batches.keepPublishing)
 	stopAdding := w.queue.periodic.startAll(tasks.start)
-	if w.queue.isFromOpen {
-		for _, c := range w.companions {
-			tasks.start(c.keepRemoving)
-		}
-		w.followSettings(ctx, tasks)
-	}
 	<-ctx.Done()
 	stopAdding()
 	return tasks.stop()
 }
 
-// followSettings rereads the retention, and starts the classes that other processes add, until ctx is cancelled.
-func (w *workers) followSettings(ctx context.Context, tasks *taskGroup) {
-	repeatAfterWait(ctx, sweepInterval, func(ctx context.Context) {
-		existing, err := w.prepare(ctx)
-		if err != nil {
-			w.own.warn(ctx, cannotPrepare, err)
-		}
-		for _, c := range existing {
-			if !c.isDeclared && !c.isRunning.Load() {
-				c.startRun(tasks)
+// followSettings rereads the retention, and starts the classes that other processes add.
+func followSettings(ctx context.Context, members []*companion) error {
+	owners := filter(members, func(c *companion) bool { return c.isCleanedUp() && c.class == c.workers.own })
+	if err := readSettings(ctx, listSiblings(owners)); err != nil {
+		return err
+	}
+	for _, owner := range owners {
+		owner.dispatch(cannotPrepare, func(context.Context) error { // the queue's Run waits for this, so its tasks can't end
+			for _, c := range owner.workers.listExisting() {
+				if tasks := owner.runTasks.Load(); tasks != nil && !c.isDeclared && c.runTasks.Load() == nil {
+					c.startRun(tasks)
+				}
 			}
-		}
-	})
+			return nil
+		})
+	}
+	return nil
 }
+
+// isCleanedUp reports whether Run is running the class for a table from Open.
+func (c *companion) isCleanedUp() bool { return c.workers.queue.isFromOpen && c.runTasks.Load() != nil }
 
 func (c *companion) startRun(tasks *taskGroup) {
 	c.inPool.ExpectRun()
-	c.isRunning.Store(true)
+	c.runTasks.CompareAndSwap(nil, tasks) // a second Run is about to be refused
 	tasks.start(func(ctx context.Context) error {
-		defer c.isRunning.Store(false)
+		defer c.runTasks.CompareAndSwap(tasks, nil)
 		return c.excuseDeletion(c.consumer.Run(ctx))
 	})
 }
@@ -117,46 +124,66 @@ func (c *companion) excuseDeletion(err error) error {
 
 const cannotPrepare = "cannot read the queue's settings; trying again"
 
-// prepare returns the classes to run. For a table from Open, it reads their retention.
-func (w *workers) prepare(ctx context.Context) (existing []*companion, err error) {
-	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
-	defer cancel()
+// prepare reads the settings of a table from Open.
+func (w *workers) prepare(ctx context.Context) error {
 	if !w.queue.isFromOpen {
-		return w.companions, nil
+		return nil
 	}
-	var names []string
-	for _, c := range w.companions {
-		names = append(names, c.stream.Name())
-	}
-	streams, err := rheohook.Jobs.ReadStreams(w.own.stream.Client(), ctx, names...)
-	if err != nil {
-		return nil, err
-	}
-	for _, c := range w.companions {
-		maxAge, isRecorded := c.findMaxAge(streams)
-		c.maxAge.Store(int64(maxAge))
-		if isRecorded || c.isDeclared {
-			existing = append(existing, c)
-		}
-	}
-	return existing, nil
+	return readSettings(ctx, w.companions)
 }
 
-// findMaxAge returns false unless one of the streams is the class's own, and records it.
-func (c *class) findMaxAge(streams []*jobtable.Stream) (maxAge time.Duration, isRecorded bool) {
+func (w *workers) listExisting() []*companion {
+	return filter(w.companions, func(c *companion) bool { return c.isDeclared || c.settings.Load() != nil })
+}
+
+// readSettings takes one call for any number of classes.
+func readSettings(ctx context.Context, companions []*companion) error {
+	if len(companions) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
+	defer cancel()
+	streams, err := rheohook.Jobs.ReadStreams(companions[0].stream.Client(), ctx, listStreamNames(companions)...)
+	if err != nil {
+		return err
+	}
+	for _, c := range companions {
+		c.settings.Store(c.findOwn(streams))
+	}
+	return nil
+}
+
+// listSiblings returns all classes of the companions' queues.
+func listSiblings(companions []*companion) (all []*companion) {
+	for _, c := range companions {
+		all = append(all, c.workers.companions...)
+	}
+	return all
+}
+
+func listStreamNames(companions []*companion) (names []string) {
+	for _, c := range companions {
+		names = append(names, c.stream.Name())
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// findOwn returns nil unless one of the streams is the class's own, and records it.
+func (c *class) findOwn(streams []*jobtable.Stream) *jobtable.Stream {
 	for _, stream := range streams {
 		if stream.Name == c.stream.Name() && stream.HasQueue(c.table.Name, c.group.Name()) && stream.ClassOf() == c.classOf {
-			return stream.MaxAge, true
+			return stream
 		}
 	}
-	return 0, false
+	return nil
 }
 
 // Health is that of the queue's own consumer, unless another class has trouble.
 func (w *workers) Health() (health rheo.Health) {
 	inFlight := 0
 	for _, c := range w.companions {
-		if !c.isDeclared && !c.isRunning.Load() {
+		if !c.isDeclared && c.runTasks.Load() == nil {
 			continue
 		}
 		ofClass := c.consumer.Health()

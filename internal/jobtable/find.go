@@ -3,6 +3,7 @@ package jobtable
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"math"
 	"slices"
 	"time"
@@ -23,16 +24,6 @@ func (t *Table) queryRows(ctx context.Context, conn Conn, detail Detail, query S
 	}
 	err = t.run(ctx, conn, Reading, readInto(query, &found, scan))
 	return found, err
-}
-
-// readByStatus sends the queries as one statement.
-func (t *Table) readByStatus(ctx context.Context, queries []Statement) (map[string][]*Row, error) {
-	rows, err := t.queryRows(ctx, t.pool, State, t.unite(queries))
-	byStatus := make(map[string][]*Row)
-	for _, r := range rows {
-		byStatus[r.Status] = append(byStatus[r.Status], r)
-	}
-	return byStatus, err
 }
 
 // Find returns the rows that have the IDs, whichever stream they belong to.
@@ -201,10 +192,41 @@ func (t *Table) HasStoppingTwin(ctx context.Context, r *Row) (bool, error) {
 	return slices.ContainsFunc(jobs, func(s Stopping) bool { return s.Key == key }), err
 }
 
-// Sweep is a cursor that goes round the jobs of one status, oldest first. Of the cancelled jobs, it visits only those
-// whose events have yet to be skipped.
+// Survey is a kind of row that [Table.Survey] looks for.
+type Survey string
+
+// The time of a finished job is its UpdatedAt, and that of any other its RunAt.
+const (
+	SurveyWaiting  Survey = "survey_waiting"
+	SurveyRunning  Survey = "survey_running"
+	SurveyDue      Survey = "survey_due"      // the jobs whose events have yet to end
+	SurveyFinished Survey = "survey_finished" // the jobs that RemovePage would consider once they are old
+)
+
+// Survey returns the earliest time for each of the streams that has such rows. It takes one statement for any number of them.
+func (t *Table) Survey(ctx context.Context, kind Survey, streamIDs []string) (map[string]time.Time, error) {
+	type probe struct {
+		streamID string
+		earliest *int64
+	}
+	var probes []probe
+	scan := func(rows Rows, p *probe) error { return rows.Scan(&p.streamID, &p.earliest) }
+	list, _ := json.Marshal(streamIDs) // strings can always be encoded
+	err := t.run(ctx, t.pool, Reading, readInto(t.newStatement(string(kind), string(list)), &probes, scan))
+	earliest := make(map[string]time.Time)
+	for _, p := range probes {
+		known, isKnown := earliest[p.streamID]
+		if p.earliest != nil && (!isKnown || *p.earliest < known.UnixMicro()) {
+			earliest[p.streamID] = time.UnixMicro(*p.earliest)
+		}
+	}
+	return earliest, err
+}
+
+// Sweep is a cursor that goes round a stream's jobs of one status, oldest first. Of the cancelled jobs, it visits only
+// those whose events have yet to be skipped.
 type Sweep struct {
-	Status string
+	StreamID, Status string
 	// DueBefore leaves out the jobs that are due at this time or later, unless it is zero.
 	DueBefore time.Time
 	after     *Cursor // nil at the beginning
@@ -213,30 +235,43 @@ type Sweep struct {
 // IsAtStart reports whether the sweep's last page was the end of a round.
 func (s *Sweep) IsAtStart() bool { return s.after == nil }
 
-// AdvanceSweeps returns the next page of a stream's jobs for each sweep, by status.
-func (t *Table) AdvanceSweeps(ctx context.Context, streamID string, pageSize int, sweeps ...*Sweep) (map[string][]*Row, error) {
-	queries := make([]Statement, len(sweeps))
-	for i, s := range sweeps {
-		name := "list_due"
-		if s.Status == Cancelled {
-			name = "list_due_cancelled"
+// AdvanceSweeps returns the next page of each sweep. No two of them may have the same stream and status.
+func (t *Table) AdvanceSweeps(ctx context.Context, pageSize int, sweeps []*Sweep) (pages [][]*Row, err error) {
+	for some := range slices.Chunk(sweeps, ListSize) {
+		queries := slices.Repeat([]Statement{t.listNextPage(new(Sweep), 0)}, padSize(len(some)))
+		for i, s := range some {
+			queries[i] = t.listNextPage(s, pageSize)
 		}
-		after := cmp.Or(s.after, &Cursor{RunAt: math.MinInt64})
-		before := cmp.Or(s.DueBefore, time.UnixMicro(math.MaxInt64))
-		queries[i] = t.newStatement(name, streamID, s.Status, after.RunAt, after.ID, before.UnixMicro(), pageSize)
-	}
-	pages, err := t.readByStatus(ctx, queries)
-	if err != nil {
-		return nil, err
-	}
-	for _, s := range sweeps {
-		s.after = nil
-		if page := pages[s.Status]; len(page) == pageSize {
-			last := slices.MaxFunc(page, func(a, b *Row) int { return compareCursors(a.cursor(), b.cursor()) }).cursor()
-			s.after = &last
+		rows, err := t.queryRows(ctx, t.pool, State, t.unite(queries))
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range some {
+			page := selectPage(rows, s.StreamID, s.Status)
+			pages = append(pages, page)
+			s.after = nil
+			if len(page) == pageSize {
+				last := slices.MaxFunc(page, func(a, b *Row) int { return compareCursors(a.cursor(), b.cursor()) }).cursor()
+				s.after = &last
+			}
 		}
 	}
 	return pages, nil
+}
+
+func (t *Table) listNextPage(s *Sweep, pageSize int) Statement {
+	name := "list_due"
+	if s.Status == Cancelled {
+		name = "list_due_cancelled"
+	}
+	after := cmp.Or(s.after, &Cursor{RunAt: math.MinInt64})
+	before := cmp.Or(s.DueBefore, time.UnixMicro(math.MaxInt64))
+	return t.newStatement(name, s.StreamID, s.Status, after.RunAt, after.ID, before.UnixMicro(), pageSize)
+}
+
+// selectPage returns the rows that one part of a union has found.
+func selectPage(rows []*Row, streamID, status string) []*Row {
+	return slices.DeleteFunc(slices.Clone(rows), func(r *Row) bool { return r.StreamID != streamID || r.Status != status })
 }
 
 func (r *Row) cursor() Cursor { return Cursor{RunAt: r.RunAt, ID: r.ID} }

@@ -121,6 +121,7 @@ type Stream struct {
 	CreatedAt  int64 // in microseconds since 1970
 	Partitions int
 	MaxAge     time.Duration // unset by [Conn.FindStream]
+	First      []int64       // the log's first sequence number in each partition; unset like MaxAge
 	Queues     []Queue
 	// QueueID is set for the stream of a priority class, and is the ID of the queue's own stream. Only
 	// [Conn.FindStream] knows it.

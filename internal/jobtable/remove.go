@@ -50,12 +50,12 @@ func (t *Table) RemovePage(
 	for i, r := range removals {
 		queries[i] = t.newStatement("list_old", streamID, r.status, r.from, before.UnixMicro(), ListSize)
 	}
-	pages, err := t.readByStatus(ctx, queries)
+	rows, err := t.queryRows(ctx, t.pool, State, t.unite(queries))
 	if err != nil {
 		return 0, nil, err
 	}
 	for _, r := range removals {
-		page := pages[r.status]
+		page := selectPage(rows, streamID, r.status)
 		r.from = math.MinInt64
 		if len(page) == 0 {
 			continue

@@ -153,12 +153,16 @@ func numberOf(placeholder string) int {
 // ListSize is the most values that a statement's {list} gets, and the most rows that one statement changes.
 const ListSize = 200
 
-// appendList pads a list by repeating its last value, so that drivers have only a few statements to prepare.
-func appendList(args []any, list []string) []any {
+// padSize rounds up the length of a list, so that drivers have only a few statements to prepare.
+func padSize(length int) int {
 	sizes := []int{1, 4, 32, ListSize}
-	size := sizes[slices.IndexFunc(sizes, func(size int) bool { return size >= len(list) })]
+	return sizes[slices.IndexFunc(sizes, func(size int) bool { return size >= length })]
+}
+
+// appendList pads a list by repeating its last value.
+func appendList(args []any, list []string) []any {
 	args = slices.Clone(args)
-	for i := range size {
+	for i := range padSize(len(list)) {
 		args = append(args, list[min(i, len(list)-1)])
 	}
 	return args

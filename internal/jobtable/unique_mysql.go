@@ -2,6 +2,8 @@ package jobtable
 
 import (
 	"context"
+	"fmt"
+	"math/rand/v2"
 	"slices"
 )
 
@@ -162,6 +164,30 @@ func (t *Table) RemoveFreeKeys(ctx context.Context) error {
 		}
 		after = keys[len(keys)-1]
 	}
+}
+
+// RemoveLeftoverKeys deletes keys that name no job, which a transaction leaves behind if it rolls back. It looks at a random
+// part of MySQL's second table, and at further ones for as long as it finds any.
+func (t *Table) RemoveLeftoverKeys(ctx context.Context) error {
+	for removed := int64(1); t.dialect == MySQL && removed > 0; {
+		start := fmt.Sprintf("%016x", rand.Uint64()) // a key begins with a hash
+		keys, err := readValues[string](ctx, t, t.pool, "list_leftover_keys", start, ListSize/2)
+		if err != nil || len(keys) == 0 {
+			return err
+		}
+		removed = 0
+		err = t.pool.RunLocking(ctx, func(ctx context.Context, tx Tx) error {
+			unused, err := readValues[string](ctx, t, tx, "lock_unused_keys", appendList(nil, keys)...)
+			if err == nil && len(unused) > 0 {
+				removed, err = t.exec(ctx, tx, "remove_free_keys", appendList(nil, unused)...)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // removeKeys deletes those of the keys that are free.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer"
@@ -31,12 +32,6 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, Drai
 	FindEvents func(s *Stream, ctx context.Context, partitions int, rows []*jobtable.Row) (map[*jobtable.Row]*Event, error)
 	// FindFates returns what has become of each job's event.
 	FindFates func(g *Group, ctx context.Context, rows []*jobtable.Row) ([]jobtable.Fate, error)
-	// DropDeliverable leaves out the finished jobs whose events are in the log, unfinished or dead letters.
-	DropDeliverable func(g *Group, ctx context.Context, rows []*jobtable.Row) ([]*jobtable.Row, error)
-	// FailDead marks those of the jobs as failed whose events are dead letters.
-	FailDead func(g *Group, ctx context.Context, rows []*jobtable.Row) error
-	// SummarizeLetters returns two numbers, of which one changes when the group gets a dead letter.
-	SummarizeLetters func(g *Group, ctx context.Context) (count, lastFailedAt int64, err error)
 	// ListUnfinished yields the matching events that the group has yet to finish.
 	ListUnfinished func(g *Group, ctx context.Context, f Filter, withScheduled bool) iter.Seq2[Event, error]
 	// Reopen redelivers the events of jobs that are to run again.
@@ -58,6 +53,8 @@ type JobClient struct {
 	Pool    jobtable.Pool // the store's connections
 	Logger  *slog.Logger
 	Process string
+	// Backgrounds is where package jobs keeps what the client does for each SQL table, by the table's name.
+	Backgrounds *sync.Map
 }
 
 // QueueParts is what package jobs attaches to a consumer. The user's consumer has only Queue, and that of each priority

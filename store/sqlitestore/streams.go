@@ -186,23 +186,17 @@ func (s *sqliteStore) Streams(ctx context.Context, names ...string) ([]rheo.Stre
 	if _, err := s.loadCatalog(ctx); err != nil {
 		return nil, err
 	}
-	streams, err := readNamed(names, func(statement string, args ...any) ([]*stream, error) {
-		return readStreams(ctx, s.session, statement, args...)
-	}, "streams", "stream")
+	statement := "streams"
+	var args []any
+	if len(names) > 0 {
+		statement = "named-streams"
+		args = []any{string(rheo.JSON(names))}
+	}
+	streams, err := readStreams(ctx, s.session, statement, args...)
 	if err != nil {
 		return nil, err
 	}
-	var infos []rheo.StreamInfo
-	for _, found := range streams {
-		info, err := found.describeStream(ctx, s.session)
-		if err != nil {
-			return nil, err
-		}
-		if len(info.Last) > 0 { // a stream without partitions has just been deleted
-			infos = append(infos, info)
-		}
-	}
-	return infos, nil
+	return describeStreams(ctx, s.session, streams)
 }
 
 // readNamed reads the named rows in sorted order, or every row if names is empty. The arguments one and all name the
@@ -222,16 +216,32 @@ func readNamed[T any](names []string, read func(statement string, args ...any) (
 	return found, nil
 }
 
-func (s *stream) describeStream(ctx context.Context, from *session) (rheo.StreamInfo, error) {
-	info := rheo.StreamInfo{Name: s.name, CreatedAt: s.createdAt, ID: s.identity()}
-	s.config.Describe(&info)
-	ends, err := s.readPartitions(ctx, from)
-	for _, p := range ends {
+// describeStreams takes one statement, and leaves out the streams that have just been deleted.
+func describeStreams(ctx context.Context, from *session, streams []*stream) ([]rheo.StreamInfo, error) {
+	var infos []rheo.StreamInfo
+	var ids []int64
+	for _, s := range streams {
+		info := rheo.StreamInfo{Name: s.name, CreatedAt: s.createdAt, ID: s.identity()}
+		s.config.Describe(&info)
+		infos = append(infos, info)
+		ids = append(ids, s.id)
+	}
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	var index int
+	var p partition
+	err := from.queryRows(ctx, "partitions-of-streams", []any{&index, &p.first, &p.last}, func() error {
+		info := &infos[index]
 		info.First = append(info.First, p.first)
 		info.Last = append(info.Last, p.last)
 		info.Events += p.last - p.first + 1
+		return nil
+	}, string(rheo.JSON(ids)))
+	if err != nil {
+		return nil, err
 	}
-	return info, err
+	return slices.DeleteFunc(infos, func(info rheo.StreamInfo) bool { return len(info.Last) == 0 }), nil
 }
 
 // readPartitions returns nothing if the stream was deleted.

@@ -133,11 +133,14 @@ var jobCalls = map[string]func(context.Context, *history) func(){
 			check(h.t, errorOf(table.ListStopping(ctx)))
 			var sweeps []*jobtable.Sweep
 			for _, status := range []string{jobtable.Waiting, jobtable.Running, jobtable.Queued, jobtable.Retrying, jobtable.Cancelled} {
-				sweeps = append(sweeps, &jobtable.Sweep{Status: status})
+				sweeps = append(sweeps, &jobtable.Sweep{StreamID: info.ID, Status: status})
 			}
-			pages, err := table.AdvanceSweeps(ctx, info.ID, 50, sweeps...)
+			pages, err := table.AdvanceSweeps(ctx, 50, sweeps)
 			check(h.t, err)
-			h.expect(len(pages), 0)
+			h.expect(len(slices.Concat(pages...)), 0)
+			for _, kind := range []jobtable.Survey{jobtable.SurveyWaiting, jobtable.SurveyRunning, jobtable.SurveyDue, jobtable.SurveyFinished} {
+				check(h.t, errorOf(table.Survey(ctx, kind, []string{info.ID})))
+			}
 		}
 	},
 	"a batch": func(ctx context.Context, h *history) func() {

@@ -11,6 +11,9 @@ SELECT id, name, config, partitions, first_log, created_at FROM {streams} WHERE 
 -- name: streams
 SELECT id, name, config, partitions, first_log, created_at FROM {streams} WHERE name >= ' ' ORDER BY name;
 
+-- name: named-streams
+SELECT id, name, config, partitions, first_log, created_at FROM {streams} WHERE name IN (SELECT value FROM json_each(?)) ORDER BY name;
+
 -- name: configure-stream
 UPDATE {streams} SET config = ? WHERE id = ?;
 
@@ -28,6 +31,9 @@ SELECT p.low, p.high FROM {partitions} p JOIN {streams} s ON s.id = p.stream_id 
 
 -- name: partitions
 SELECT log, low, high FROM {partitions} WHERE stream_id = ? ORDER BY log;
+
+-- name: partitions-of-streams
+SELECT n.key, p.low, p.high FROM json_each(?) n CROSS JOIN {partitions} p ON p.stream_id = n.value ORDER BY p.log;
 
 -- name: set-partition
 UPDATE {partitions} SET low = ?, high = ? WHERE log = ?;

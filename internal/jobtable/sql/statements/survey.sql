@@ -1,0 +1,40 @@
+-- The statements of Table.Survey. Each reads at most one index entry per stream and status. read.sql explains the
+-- placeholders.
+
+-- name: surveyed_postgres
+-- The streams whose IDs are in the JSON array $1.
+(SELECT json_array_elements_text($1::text::json) AS id) s
+
+-- name: surveyed_mysql
+JSON_TABLE(CONVERT($1 USING utf8mb4), '$[*]' COLUMNS (id varchar(32) CHARACTER SET ascii PATH '$')) s
+
+-- name: surveyed_sqlite
+(SELECT value AS id FROM json_each($1)) s
+
+-- name: first_by_run_at
+ORDER BY run_at, id LIMIT 1
+
+-- name: first_by_run_at_mysql
+-- A dependent subquery would otherwise sort the rows.
+ORDER BY stream_id, status, run_at LIMIT 1
+
+-- name: earliest_run_at
+SELECT s.id, (SELECT run_at FROM {table} {use in_status} WHERE stream_id = s.id AND status = k.status AND id <> '' {:first_by_run_at}) AS earliest
+FROM {:surveyed}
+
+-- name: survey_waiting
+{:earliest_run_at}, (SELECT 'waiting' AS status) k
+
+-- name: survey_running
+{:earliest_run_at}, (SELECT 'running' AS status) k
+
+-- name: survey_due
+{:earliest_run_at}, (SELECT 'running' AS status UNION ALL SELECT 'queued' UNION ALL SELECT 'retrying') k
+UNION ALL SELECT s.id, (
+    SELECT run_at FROM {table} {use cancelled} WHERE cancel_requested = TRUE AND status = 'cancelled' AND stream_id = s.id {:first_by_run_at}
+) FROM {:surveyed}
+
+-- name: survey_finished
+SELECT s.id, (
+    SELECT updated_at FROM {table} {use finished} WHERE stream_id = s.id AND status = k.status AND {:is_removable} ORDER BY updated_at LIMIT 1
+) FROM {:surveyed}, (SELECT 'succeeded' AS status UNION ALL SELECT 'failed' UNION ALL SELECT 'cancelled') k

@@ -1,0 +1,239 @@
+package jobstest_test
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/jobs"
+)
+
+// openTenant opens another queue on m's client.
+func (m *mailer) openTenant(name, table string) *mailer {
+	m.t.Helper()
+	_, err := m.client.EnsureStream(m.t.Context(), name, &rheo.StreamConfig{MaxAge: time.Second})
+	must(m.t, err)
+	tenant := *m
+	tenant.Table, err = jobs.Open(m.t.Context(), m.client, m.txs, name, &jobs.Options{Table: table, Priorities: []jobs.Priority{jobs.High, jobs.Low}})
+	must(m.t, err)
+	return &tenant
+}
+
+func (m *mailer) addMany(count int, event rheo.Event) (ids []string) {
+	m.t.Helper()
+	inserted, err := m.InsertMany(m.t.Context(), slices.Repeat([]jobs.Request{{Event: event}}, count))
+	must(m.t, err)
+	for _, job := range inserted {
+		ids = append(ids, job.ID)
+	}
+	return ids
+}
+
+func (m *mailer) discard(id string) {
+	m.t.Helper()
+	group := m.Stream().Group("workers")
+	letters, err := rheo.Collect(group.DeadLetters(m.t.Context(), rheo.Filter{IDs: []string{id}}))
+	must(m.t, err)
+	_, err = group.Discard(m.t.Context(), letters...)
+	must(m.t, err)
+}
+
+// openCounted is like openMailer on SQLite, and counts the statements that its process sends.
+func (b *testbed) openCounted() (*mailer, *atomic.Int64) {
+	b.t.Helper()
+	connector := &countingConnector{driver: b.db.Driver(), url: b.url}
+	db := sql.OpenDB(connector)
+	store := newStore(b.url, db)
+	b.t.Cleanup(func() {
+		must(b.t, store.Close())
+		must(b.t, db.Close())
+	})
+	return &mailer{t: b.t, client: rheo.New(store, &rheo.Options{Logger: quiet}), txs: rheo.NewTransactor(db, db.BeginTx, nil)}, &connector.count
+}
+
+func TestIdleQueuesCostAboutAsMuchAsTheirStreams(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		const tenants = 12
+		m, statements := b.openCounted()
+		measure := func(consumers []*rheo.Consumer) int64 {
+			ctx, stop := context.WithCancel(b.t.Context())
+			ended := make(chan error)
+			go func() { ended <- rheo.RunAll(ctx, consumers...) }()
+			passTime(25 * time.Second)
+			statements.Store(0)
+			passTime(20 * time.Second)
+			count := statements.Load()
+			stop()
+			must(b.t, <-ended)
+			return count
+		}
+		handler := rheo.Route(Export.Handle(succeed), Import.Handle(reject))
+		var queues, plain []*rheo.Consumer
+		for i := range tenants {
+			name := fmt.Sprint("tenant-", i)
+			tenant := m.openTenant(name, fmt.Sprint("jobs_", i%2))
+			tenant.add(Import.New("", ""))
+			tenant.addBatch(Export.New("", ""), jobs.Request{Event: Export.New("", "")}, tomorrow(""))
+			tenant.drain(handler, nil)
+			queues = append(queues, tenant.NewConsumer(handler, nil))
+			for _, stream := range []string{name, name + ":high", name + ":low"} {
+				plain = append(plain, rheo.NewConsumer(m.client.Stream(stream).Group("workers"), handler, nil))
+			}
+		}
+		ofStreams := measure(plain)
+		ofQueues := measure(queues)
+		b.t.Logf("%d statements for the streams, and %d for the queues", ofStreams, ofQueues)
+		if ofQueues > ofStreams+200 {
+			b.t.Errorf("in 20 seconds, the queues have sent %d statements and their streams %d", ofQueues, ofStreams)
+		}
+	})
+}
+
+func TestLoopsServeExactlyTheRunningQueues(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		m := b.openMailer()
+		handler := m.route(succeed, succeed)
+		first := m.openTenant("first", "")
+		second := m.openTenant("second", "")
+		loseJob := func(tenant *mailer) string {
+			group := tenant.Stream().Group("workers")
+			must(b.t, group.Pause(b.t.Context(), "test"))
+			id := tenant.add(Export.New("", ""))
+			must(b.t, group.Seek(b.t.Context(), rheo.End))
+			return id
+		}
+		stopFirst := first.start(handler, nil)
+		passTime(3 * time.Second)
+		stopSecond := second.start(handler, nil)
+		stopFirst()
+		ofFirst := loseJob(first)
+		ofSecond := loseJob(second)
+		passTime(21 * time.Second)
+		expect(b.t, first.job(ofFirst).Status, jobs.Queued)
+		expect(b.t, second.job(ofSecond).Status, jobs.Failed)
+
+		for range 2 { // a newcomer waits for no interval, whether or not the loops are running
+			stopFirst = first.start(handler, nil)
+			passTime(time.Second)
+			expect(b.t, first.job(ofFirst).Status, jobs.Failed)
+			stopFirst()
+			stopSecond()
+			ofFirst = loseJob(first)
+			passTime(12 * time.Second)
+		}
+	})
+}
+
+func TestJobsThatMustStayHoldUpNoOtherQueuesRemoval(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		m := b.openMailer()
+		var tenant *mailer
+		var failed string
+		for i := range 4 {
+			tenant = m.openTenant(fmt.Sprint("tenant-", i), "")
+			failed = tenant.add(Import.New("", ""))
+			tenant.start(m.route(succeed, reject), nil)
+		}
+		passTime(90 * time.Second)
+		tenant.discard(failed)
+		passTime(41 * time.Second)
+		expect(b.t, tenant.exists(failed), false)
+		expect(b.t, b.count("rheo_jobs"), 3)
+	})
+}
+
+func TestDrainLooksPastOldFailedJobsOnlyIfItHasAReason(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		counted, statements := b.openCounted()
+		m := counted.openTenant("mail", "")
+		countDrain := func() int64 {
+			statements.Store(0)
+			m.drain(m.route(succeed, reject), nil)
+			return statements.Load()
+		}
+		fail := func(count int) []string {
+			ids := m.addMany(count, Import.New("", ""))
+			countDrain()
+			passTime(2 * time.Second)
+			countDrain()
+			return ids
+		}
+		passTime(time.Hour) // fake time starts at midnight
+		fail(210)
+		few := countDrain()
+		ids := fail(400)
+		if many := countDrain(); many > few+5 {
+			b.t.Errorf("an empty drain sends %d statements with 210 failed jobs, and %d with 610", few, many)
+		}
+
+		passTime(time.Minute)
+		m.discard(ids[300])
+		passTime(time.Minute)
+		countDrain()
+		expect(b.t, m.exists(ids[300]), false)
+		if afterwards := countDrain(); afterwards > few+5 {
+			b.t.Errorf("the second drain after a discard sends %d statements, want about %d", afterwards, few)
+		}
+
+		young := m.add(Import.New("", ""))
+		countDrain()
+		m.discard(young)
+		countDrain()
+		expect(b.t, m.exists(young), true)
+		passTime(24 * time.Hour)
+		countDrain()
+		expect(b.t, m.exists(young), false)
+	})
+}
+
+func TestCleanUpRemovesTheKeysOfRolledBackJobs(t *testing.T) {
+	onDatabases(t, []string{"mysql"}, func(b *testbed) {
+		ctx := b.t.Context()
+		m := b.openMailer()
+		insert := func(key string) *sql.Tx {
+			tx, err := b.db.BeginTx(ctx, nil)
+			must(b.t, err)
+			_, _, err = m.InsertTx(ctx, tx, unique(key), time.Hour)
+			must(b.t, err)
+			return tx
+		}
+		must(b.t, insert("committed").Commit())
+		open := insert("open")
+		must(b.t, insert("before the drain").Rollback())
+		m.drain(m.route(succeed, succeed), nil)
+		expect(b.t, b.count("rheo_jobs_keys"), 2)
+		must(b.t, open.Rollback())
+		m.start(m.route(succeed, succeed), nil)
+		waitFor(b.t, "1", func() string { return fmt.Sprint(b.count("rheo_jobs_keys")) })
+	})
+}
+
+func TestRunFindsWorkInTheTable(t *testing.T) {
+	onEachDatabase(t, func(b *testbed) {
+		m := b.openMailer()
+		m.setMaxAge(time.Millisecond, "mail")
+		old := m.add(Export.New("", ""))
+		_, err := rheo.NewConsumer(m.Stream().Group("workers"), m.route(succeed, succeed), nil).Drain(b.t.Context())
+		must(b.t, err)
+		waitFor(b.t, "0", func() string {
+			_, err := m.Stream().Trim(b.t.Context())
+			must(b.t, err)
+			info, err := m.Stream().Info(b.t.Context())
+			must(b.t, err)
+			return fmt.Sprint(info.Events)
+		})
+		other := m.openTenant("other", "")
+		last, members := other.addBatch(Import.New("", ""), tomorrow(""))
+		other.cancel(members[0])
+
+		m.start(m.route(succeed, succeed), nil)
+		other.start(m.route(succeed, reject), nil)
+		other.awaitStatus(last, jobs.Failed)
+		waitFor(b.t, "false", func() string { return fmt.Sprint(m.exists(old)) })
+	})
+}
