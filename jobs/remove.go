@@ -128,13 +128,20 @@ func (c *companion) chooseSpent(ctx context.Context, settings *jobtable.Stream, 
 // removeAfterDrain takes the groups as they were when the drain started. No drain can remember which jobs had to stay, so
 // only the first of a day, and the first after a discard, look past them.
 func (w *workers) removeAfterDrain(ctx context.Context, groups map[*companion]*rheo.GroupInfo, startedAt time.Time) error {
+	const day = 24 * time.Hour
 	err := w.prepare(ctx) // the drain has trimmed the logs
 	for c, info := range groups {
-		lastRun := startedAt.Add(-info.Idle)
-		isThorough := lastRun.Before(time.Now().Truncate(24*time.Hour)) || lastRun.Before(info.History.DiscardedAt)
-		if err == nil {
-			_, err = c.removeExpired(ctx, c.settings.Load(), jobtable.NewRemovals(), isThorough)
+		settings := c.settings.Load()
+		if err != nil || settings == nil {
+			continue
 		}
+		lastRun := startedAt.Add(-info.Idle)
+		isThorough := lastRun.Before(time.Now().Truncate(day)) || lastRun.Before(info.History.DiscardedAt)
+		statuses := []string{jobtable.Succeeded, jobtable.Cancelled}
+		if isThorough || time.Since(info.History.DiscardedAt)-day < settings.MaxAge { // a discarded job may have expired since
+			statuses = jobtable.FinishedStatuses
+		}
+		_, err = c.removeExpired(ctx, settings, jobtable.NewRemovals(statuses...), isThorough)
 	}
 	if err == nil {
 		err = w.own.table.RemoveLeftoverKeys(ctx)

@@ -39,7 +39,7 @@ func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptio
 	for _, class := range t.queue.list() {
 		c := &companion{
 			class: class, workers: w, inPool: pool.AddClass(), hasOneWorker: hasOneWorker, hasOnlyJobs: t.queue.isFromOpen,
-			noted: make(map[string]bool), removals: jobtable.NewRemovals(),
+			noted: make(map[string]bool), removals: jobtable.NewRemovals(jobtable.FinishedStatuses...),
 			sweeps: newSweeps(jobtable.Running, jobtable.Queued, jobtable.Retrying, jobtable.Cancelled),
 		}
 		c.consumer = rheo.NewConsumer(class.group, handler, options)

@@ -31,8 +31,8 @@ type Removal struct {
 }
 
 // NewRemovals returns a cursor for each status.
-func NewRemovals() (removals []*Removal) {
-	for _, status := range FinishedStatuses {
+func NewRemovals(statuses ...string) (removals []*Removal) {
+	for _, status := range statuses {
 		removals = append(removals, &Removal{status: status, from: math.MinInt64})
 	}
 	return removals
@@ -90,7 +90,7 @@ func (t *Table) removeChosen(ctx context.Context, rows []*Row, before time.Time,
 
 // RemoveOld calls RemovePage for one whole round.
 func (t *Table) RemoveOld(ctx context.Context, streamID string, before time.Time, choose Choose) (total int64, err error) {
-	for removals := NewRemovals(); len(removals) > 0 && err == nil; {
+	for removals := NewRemovals(FinishedStatuses...); len(removals) > 0 && err == nil; {
 		var removed int64
 		removed, removals, err = t.RemovePage(ctx, streamID, before, removals, choose)
 		total += removed

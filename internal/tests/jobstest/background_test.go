@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -24,7 +23,7 @@ func (m *mailer) openTenant(name, table string) *mailer {
 	return &tenant
 }
 
-func (m *mailer) addMany(count int, event rheo.Event) (ids []string) {
+func (m *mailer) addCopies(count int, event rheo.Event) (ids []string) {
 	m.t.Helper()
 	inserted, err := m.InsertMany(m.t.Context(), slices.Repeat([]jobs.Request{{Event: event}}, count))
 	must(m.t, err)
@@ -43,31 +42,31 @@ func (m *mailer) discard(id string) {
 	must(m.t, err)
 }
 
-// openCounted is like openMailer on SQLite, and counts the statements that its process sends.
-func (b *testbed) openCounted() (*mailer, *atomic.Int64) {
+// openLogged is like openMailer on SQLite, and logs the statements that its process sends.
+func (b *testbed) openLogged() (*mailer, *statementLog) {
 	b.t.Helper()
-	connector := &countingConnector{driver: b.db.Driver(), url: b.url}
+	connector := &loggingConnector{driver: b.db.Driver(), url: b.url + sqliteOptions}
 	db := sql.OpenDB(connector)
 	store := newStore(b.url, db)
 	b.t.Cleanup(func() {
 		must(b.t, store.Close())
 		must(b.t, db.Close())
 	})
-	return &mailer{t: b.t, client: rheo.New(store, &rheo.Options{Logger: quiet}), txs: rheo.NewTransactor(db, db.BeginTx, nil)}, &connector.count
+	return &mailer{t: b.t, client: rheo.New(store, &rheo.Options{Logger: quiet}), txs: rheo.NewTransactor(db, db.BeginTx, nil)}, &connector.log
 }
 
 func TestIdleQueuesCostAboutAsMuchAsTheirStreams(t *testing.T) {
 	inFakeTime(t, func(b *testbed) {
-		const tenants = 12
-		m, statements := b.openCounted()
-		measure := func(consumers []*rheo.Consumer) int64 {
+		const tenants = 8
+		m, statements := b.openLogged()
+		measure := func(consumers []*rheo.Consumer) int {
 			ctx, stop := context.WithCancel(b.t.Context())
 			ended := make(chan error)
 			go func() { ended <- rheo.RunAll(ctx, consumers...) }()
 			passTime(25 * time.Second)
-			statements.Store(0)
+			statements.reset()
 			passTime(20 * time.Second)
-			count := statements.Load()
+			count := statements.count("")
 			stop()
 			must(b.t, <-ended)
 			return count
@@ -78,7 +77,10 @@ func TestIdleQueuesCostAboutAsMuchAsTheirStreams(t *testing.T) {
 			name := fmt.Sprint("tenant-", i)
 			tenant := m.openTenant(name, fmt.Sprint("jobs_", i%2))
 			tenant.add(Import.New("", ""))
-			tenant.addBatch(Export.New("", ""), jobs.Request{Event: Export.New("", "")}, tomorrow(""))
+			tenant.Repeat("nightly", rheo.Every(24*time.Hour), Export.New("", ""))
+			if i%2 == 0 {
+				tenant.addBatch(Export.New("", ""), jobs.Request{Event: Export.New("", "")}, tomorrow(""))
+			}
 			tenant.drain(handler, nil)
 			queues = append(queues, tenant.NewConsumer(handler, nil))
 			for _, stream := range []string{name, name + ":high", name + ":low"} {
@@ -102,7 +104,7 @@ func TestLoopsServeExactlyTheRunningQueues(t *testing.T) {
 		second := m.openTenant("second", "")
 		loseJob := func(tenant *mailer) string {
 			group := tenant.Stream().Group("workers")
-			must(b.t, group.Pause(b.t.Context(), "test"))
+			must(b.t, group.Pause(b.t.Context(), "test", time.Time{}))
 			id := tenant.add(Export.New("", ""))
 			must(b.t, group.Seek(b.t.Context(), rheo.End))
 			return id
@@ -149,35 +151,39 @@ func TestJobsThatMustStayHoldUpNoOtherQueuesRemoval(t *testing.T) {
 
 func TestDrainLooksPastOldFailedJobsOnlyIfItHasAReason(t *testing.T) {
 	inFakeTime(t, func(b *testbed) {
-		counted, statements := b.openCounted()
-		m := counted.openTenant("mail", "")
-		countDrain := func() int64 {
-			statements.Store(0)
-			m.drain(m.route(succeed, reject), nil)
-			return statements.Load()
+		logged, statements := b.openLogged()
+		m := logged.openTenant("mail", "")
+		rejectSlowly := func(ctx context.Context, d *rheo.Delivery, args string) error {
+			time.Sleep(time.Millisecond) // or all jobs would fail at the same time
+			return reject(ctx, d, args)
+		}
+		countDrain := func() int {
+			statements.reset()
+			m.drain(m.route(succeed, rejectSlowly), nil)
+			return statements.count("rheo_jobs")
 		}
 		fail := func(count int) []string {
-			ids := m.addMany(count, Import.New("", ""))
+			ids := m.addCopies(count, Import.New("", ""))
 			countDrain()
 			passTime(2 * time.Second)
 			countDrain()
 			return ids
 		}
 		passTime(time.Hour) // fake time starts at midnight
-		fail(210)
+		fail(1)
 		few := countDrain()
-		ids := fail(400)
-		if many := countDrain(); many > few+5 {
-			b.t.Errorf("an empty drain sends %d statements with 210 failed jobs, and %d with 610", few, many)
+		ids := fail(650)
+		if many := countDrain(); many > few {
+			b.t.Errorf("an empty drain sends %d statements with one failed job, and %d with 651", few, many)
 		}
 
 		passTime(time.Minute)
 		m.discard(ids[300])
 		passTime(time.Minute)
-		countDrain()
+		afterDiscard := countDrain()
 		expect(b.t, m.exists(ids[300]), false)
-		if afterwards := countDrain(); afterwards > few+5 {
-			b.t.Errorf("the second drain after a discard sends %d statements, want about %d", afterwards, few)
+		if afterwards := countDrain(); afterwards >= afterDiscard-2 {
+			b.t.Errorf("after a discard, the first drain sends %d statements and the second %d", afterDiscard, afterwards)
 		}
 
 		young := m.add(Import.New("", ""))
