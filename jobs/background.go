@@ -46,7 +46,7 @@ func (b *background) join(ctx context.Context, c *companion) {
 	defer b.mu.Unlock()
 	if len(b.members) == 0 {
 		b.loops = []*loop{
-			{interval: batchInterval, round: new(batchRounds).findReady, warning: cannotPublish},
+			{interval: batchInterval, round: make(batchRounds).findReady, warning: cannotPublish},
 			{interval: letterInterval, round: findNewLetters, warning: cannotCheckLetters},
 			{interval: sweepInterval, round: findOverdue, warning: cannotSweep},
 			{interval: sweepInterval, round: followSettings, warning: cannotPrepare},
@@ -126,7 +126,8 @@ func survey(ctx context.Context, companions []*companion, kind jobtable.Survey) 
 	if len(ids) == 0 {
 		return nil, nil
 	}
-	return companions[0].table.Survey(ctx, kind, ids)
+	slices.Sort(ids)
+	return companions[0].table.Survey(ctx, kind, slices.Compact(ids))
 }
 
 // dispatch starts the work in a goroutine of the class, and logs the warning if it fails. It does nothing if the class's

@@ -55,11 +55,11 @@ func (w *workers) publish(ctx context.Context, ids []string) error {
 	return err
 }
 
-// batchRounds remembers how far the rounds have got in each stream.
-type batchRounds struct{ sweeps map[string]*jobtable.Sweep }
+// batchRounds has the unfinished rounds, by the ID of their stream.
+type batchRounds map[string]*jobtable.Sweep
 
 // findReady covers all classes of each member's queue, because a drain's classes end at different times.
-func (b *batchRounds) findReady(ctx context.Context, members []*companion) error {
+func (b batchRounds) findReady(ctx context.Context, members []*companion) error {
 	period := time.Now().Truncate(sweepInterval).Unix() // the same for all queues, so that they share a survey
 	members = filter(members, func(c *companion) bool { return c.workers.batchlessIn.Swap(period) != period })
 	classes := listSiblings(members)
@@ -69,23 +69,23 @@ func (b *batchRounds) findReady(ctx context.Context, members []*companion) error
 		id := c.findStreamID()
 		if _, hasWaiting := waiting[id]; hasWaiting || err != nil {
 			c.workers.batchlessIn.Store(0)
-			sweeps[id] = cmp.Or(b.sweeps[id], &jobtable.Sweep{StreamID: id, Status: jobtable.Waiting})
+			sweeps[id] = cmp.Or(b[id], &jobtable.Sweep{StreamID: id, Status: jobtable.Waiting})
 		}
 	}
 	if err != nil || len(sweeps) == 0 {
 		return err
 	}
-	b.sweeps = sweeps
 	ids, err := listWaiting(ctx, members[0].table, slices.Collect(maps.Values(sweeps)))
+	maps.Copy(b, sweeps)
+	maps.DeleteFunc(b, func(_ string, s *jobtable.Sweep) bool { return s.IsAtStart() })
 	if err != nil {
 		return err
 	}
 	ready, err := members[0].table.ListReady(ctx, ids)
 	for _, r := range ready {
-		for _, c := range members {
-			if c.workers.queue.find(r.Stream) != nil {
-				c.noteBatch(r.ID)
-			}
+		isOfQueue := func(c *companion) bool { return c.group.Name() == r.Group && c.workers.queue.find(r.Stream) != nil }
+		if i := slices.IndexFunc(members, isOfQueue); i >= 0 {
+			members[i].noteBatch(r.ID)
 		}
 	}
 	return err
