@@ -78,7 +78,8 @@ func (c *Consumer) Drain(ctx context.Context) (DrainResult, error) {
 	result := DrainResult{Finished: n.Finished, DeadLetters: n.DeadLetters, Failed: n.Failed, LastError: n.LastError, Waiting: waiting}
 	if err == nil && ctx.Err() == nil {
 		c.finishCompanion(ctx)
-		err = calls.Repeat(ctx, c.group.stream.trimWithTimeouts)
+		checksAllKept := c.jobs.Companion == nil || n.Finished > 0 || c.jobs.Companion.IsThorough()
+		err = calls.Repeat(ctx, func(ctx context.Context) error { return c.group.stream.trimWithTimeouts(ctx, checksAllKept) })
 		if ctx.Err() != nil { // the next drain will finish the trim
 			err = nil
 		}
@@ -155,10 +156,10 @@ func (s *Stream) appendDueForDrain(ctx context.Context, calls *consumer.DrainCal
 }
 
 // trimWithTimeouts is like Trim, but fails if it removes nothing for 30 seconds.
-func (s *Stream) trimWithTimeouts(ctx context.Context) error {
+func (s *Stream) trimWithTimeouts(ctx context.Context, checksAllKept bool) error {
 	for {
 		timed, cancel := context.WithTimeout(ctx, timing.MaxCallTime)
-		removed, err := s.Trim(timed)
+		removed, err := s.trim(timed, checksAllKept)
 		cancel()
 		if err == nil || removed == 0 {
 			return err

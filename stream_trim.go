@@ -28,13 +28,15 @@ import (
 // [StreamConfig].AbandonedAfter. An event that a group has started but not finished is never lost: it either stays
 // in the log or is retained as a copy; see [StreamInfo].Kept. [Stream.Info] tells you which group is holding events
 // back.
-func (s *Stream) Trim(ctx context.Context) (int64, error) {
+func (s *Stream) Trim(ctx context.Context) (int64, error) { return s.trim(ctx, true) }
+
+func (s *Stream) trim(ctx context.Context, checksAllKept bool) (int64, error) {
 	info, err := s.readInfo(ctx, s.client.store)
 	if err != nil {
 		return 0, s.wrapError("trim", err)
 	}
 	done, err := s.trimOld(ctx, &info, retention.Pace{Step: retention.Step})
-	if err == nil && info.Config.hasRetention() {
+	if err == nil && checksAllKept && info.Config.hasRetention() {
 		err = s.checkAllKept(ctx, &info)
 	}
 	return done.Removed, s.wrapError("trim", markAmbiguous(err, done.Removed > 0))

@@ -43,6 +43,10 @@ type companion struct {
 	sweeps    []*jobtable.Sweep
 	removals  []*jobtable.Removal
 	keptAllAt atomic.Pointer[jobtable.Stream] // the settings with which no expired job could be removed
+
+	// planCleanUp sets these for a drain.
+	isThorough  atomic.Bool
+	discardedAt atomic.Int64 // in Unix seconds
 }
 
 // Start implements [storehook.Companion].

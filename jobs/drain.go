@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"sync"
-	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/consumer"
@@ -18,15 +17,9 @@ const maxDrainRounds = 5
 func (w *workers) Drain(ctx context.Context) (total rheo.DrainResult, err error) {
 	action := "drain the queue " + w.own.stream.Name()
 	calls := &consumer.DrainCalls{Logger: w.own.logger}
-	startedAt := time.Now()
-	var groups map[*companion]*rheo.GroupInfo // for the clean-up
 	err = calls.Call(ctx, w.prepare)
-	existing := w.listExisting()
-	if err == nil && w.queue.isFromOpen {
-		err = calls.Call(ctx, func(ctx context.Context) (err error) {
-			groups, err = readGroups(ctx, existing)
-			return err
-		})
+	if err == nil {
+		err = calls.Call(ctx, w.planCleanUp)
 	}
 	if errkind.Reason(err) == "canceled" { // a shutdown isn't a failure
 		return rheo.DrainResult{Interrupted: true}, nil
@@ -34,6 +27,7 @@ func (w *workers) Drain(ctx context.Context) (total rheo.DrainResult, err error)
 	if err != nil {
 		return total, wrapError(action, err)
 	}
+	existing := w.listExisting()
 	for range maxDrainRounds {
 		w.hasPublished.Store(false)
 		if err := w.drainClasses(ctx, existing, &total); err != nil || total.Interrupted {
@@ -45,7 +39,7 @@ func (w *workers) Drain(ctx context.Context) (total rheo.DrainResult, err error)
 		}
 	}
 	if err == nil && w.queue.isFromOpen {
-		err = calls.Repeat(ctx, func(ctx context.Context) error { return w.removeAfterDrain(ctx, groups, startedAt) })
+		err = calls.Repeat(ctx, w.removeAfterDrain)
 	}
 	total.Interrupted = ctx.Err() != nil
 	if total.Interrupted { // the next drain does the rest

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
@@ -125,23 +124,38 @@ func (c *companion) chooseSpent(ctx context.Context, settings *jobtable.Stream, 
 	return spent, err
 }
 
-// removeAfterDrain takes the groups as they were when the drain started. No drain can remember which jobs had to stay, so
-// only the first of a day, and the first after a discard, look past them.
-func (w *workers) removeAfterDrain(ctx context.Context, groups map[*companion]*rheo.GroupInfo, startedAt time.Time) error {
-	const day = 24 * time.Hour
-	err := w.prepare(ctx) // the drain has trimmed the logs
+// thoroughInterval is how often drains look past what has to stay. They can't remember what that was, so the first drain of
+// each hour does it, and the first after a discard.
+const thoroughInterval = time.Hour
+
+// planCleanUp must be called before the drain, which resets the groups' Idle.
+func (w *workers) planCleanUp(ctx context.Context) error {
+	now := time.Now()
+	groups, err := readGroups(ctx, w.listExisting())
 	for c, info := range groups {
+		lastRun := now.Add(-info.Idle)
+		c.isThorough.Store(lastRun.Before(now.Truncate(thoroughInterval)) || lastRun.Before(info.History.DiscardedAt))
+		c.discardedAt.Store(info.History.DiscardedAt.Unix())
+	}
+	return err
+}
+
+// IsThorough implements [storehook.Companion].
+func (c *companion) IsThorough() bool { return c.isThorough.Load() }
+
+func (w *workers) removeAfterDrain(ctx context.Context) error {
+	err := w.prepare(ctx) // the drain has trimmed the logs
+	for _, c := range w.companions {
 		settings := c.settings.Load()
 		if err != nil || settings == nil {
 			continue
 		}
-		lastRun := startedAt.Add(-info.Idle)
-		isThorough := lastRun.Before(time.Now().Truncate(day)) || lastRun.Before(info.History.DiscardedAt)
 		statuses := []string{jobtable.Succeeded, jobtable.Cancelled}
-		if isThorough || time.Since(info.History.DiscardedAt)-day < settings.MaxAge { // a discarded job may have expired since
+		sinceDiscard := time.Since(time.Unix(c.discardedAt.Load(), 0))
+		if c.IsThorough() || sinceDiscard-thoroughInterval < settings.MaxAge { // a discarded job may have just expired
 			statuses = jobtable.FinishedStatuses
 		}
-		_, err = c.removeExpired(ctx, settings, jobtable.NewRemovals(statuses...), isThorough)
+		_, err = c.removeExpired(ctx, settings, jobtable.NewRemovals(statuses...), c.IsThorough())
 	}
 	if err == nil {
 		err = w.own.table.RemoveLeftoverKeys(ctx)

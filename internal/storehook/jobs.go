@@ -83,6 +83,8 @@ type Companion[Delivery any] interface {
 	Start(ctx context.Context) (stop func())
 	// AfterDrain catches up on that work.
 	AfterDrain(ctx context.Context)
+	// IsThorough reports whether even an empty drain is to check all retained copies, of which each failed job has one.
+	IsThorough() bool
 }
 
 // Recorder keeps the rows of one class's jobs.

@@ -160,7 +160,7 @@ func TestDrainLooksPastOldFailedJobsOnlyIfItHasAReason(t *testing.T) {
 		countDrain := func() int {
 			statements.reset()
 			m.drain(m.route(succeed, rejectSlowly), nil)
-			return statements.count("rheo_jobs")
+			return statements.count("rheo_jobs|rheo_kept")
 		}
 		fail := func(count int) []string {
 			ids := m.addCopies(count, Import.New("", ""))
@@ -169,7 +169,7 @@ func TestDrainLooksPastOldFailedJobsOnlyIfItHasAReason(t *testing.T) {
 			countDrain()
 			return ids
 		}
-		passTime(time.Hour) // fake time starts at midnight
+		passTime(time.Minute) // fake time starts on the hour
 		fail(1)
 		few := countDrain()
 		ids := fail(650)
@@ -191,7 +191,7 @@ func TestDrainLooksPastOldFailedJobsOnlyIfItHasAReason(t *testing.T) {
 		m.discard(young)
 		countDrain()
 		expect(b.t, m.exists(young), true)
-		passTime(24 * time.Hour)
+		passTime(time.Hour)
 		countDrain()
 		expect(b.t, m.exists(young), false)
 	})
