@@ -46,9 +46,12 @@ func (c *class) removeOld(ctx context.Context, age time.Duration) (removed int64
 // Some expired jobs have to stay, such as failed ones with dead letters. To keep them from costing anything much, a class
 // stops at the first page of which nothing may go. It then takes turns with all such classes until its log is trimmed.
 
-const cannotRemove = "cannot remove old jobs; trying again"
+const (
+	roundsPerTurn = 2
+	cannotRemove  = "cannot remove old jobs; trying again"
+)
 
-type removalRounds struct{ turn int }
+type removalRounds struct{ count int }
 
 func (r *removalRounds) findExpired(ctx context.Context, members []*companion) error {
 	members = filter(members, (*companion).isCleanedUp)
@@ -69,9 +72,9 @@ func (r *removalRounds) findExpired(ctx context.Context, members []*companion) e
 			c.dispatch(cannotRemove, c.removeSome)
 		}
 	}
-	if len(stuck) > 0 {
-		r.turn++
-		c := stuck[r.turn%len(stuck)]
+	r.count++
+	if len(stuck) > 0 && r.count%roundsPerTurn == 0 {
+		c := stuck[r.count/roundsPerTurn%len(stuck)]
 		c.dispatch(cannotRemove, c.removeSome)
 	}
 	return members[0].table.RemoveLeftoverKeys(ctx)

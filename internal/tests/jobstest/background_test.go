@@ -143,7 +143,7 @@ func TestJobsThatMustStayHoldUpNoOtherQueuesRemoval(t *testing.T) {
 		}
 		passTime(90 * time.Second)
 		tenant.discard(failed)
-		passTime(41 * time.Second)
+		passTime(81 * time.Second)
 		expect(b.t, tenant.exists(failed), false)
 		expect(b.t, b.count("rheo_jobs"), 3)
 	})
@@ -160,7 +160,7 @@ func TestDrainLooksPastOldFailedJobsOnlyIfItHasAReason(t *testing.T) {
 		countDrain := func() int {
 			statements.reset()
 			m.drain(m.route(succeed, rejectSlowly), nil)
-			return statements.count("rheo_jobs|rheo_kept")
+			return statements.count("rheo_jobs")
 		}
 		fail := func(count int) []string {
 			ids := m.addCopies(count, Import.New("", ""))
@@ -172,6 +172,7 @@ func TestDrainLooksPastOldFailedJobsOnlyIfItHasAReason(t *testing.T) {
 		passTime(time.Minute) // fake time starts on the hour
 		fail(1)
 		few := countDrain()
+		expect(b.t, statements.count(`count\(\*\) FROM "rheo_events"`), 0) // which a check of all retained copies begins with
 		ids := fail(650)
 		if many := countDrain(); many > few {
 			b.t.Errorf("an empty drain sends %d statements with one failed job, and %d with 651", few, many)

@@ -15,8 +15,7 @@ JSON_TABLE(CONVERT($1 USING utf8mb4), '$[*]' COLUMNS (id varchar(32) CHARACTER S
 ORDER BY run_at, id LIMIT 1
 
 -- name: first_by_run_at_mysql
--- A dependent subquery would otherwise sort the rows.
-ORDER BY stream_id, status, run_at LIMIT 1
+ORDER BY run_at LIMIT 1
 
 -- name: earliest_run_at
 SELECT s.id, (SELECT run_at FROM {table} {use in_status} WHERE stream_id = s.id AND status = k.status AND id <> '' {:first_by_run_at}) AS earliest
