@@ -9,7 +9,6 @@ import (
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
-	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -51,7 +50,7 @@ func (o *Outcome) skip(reason string, count int) {
 func (a *Admin) PlanCancel(ctx context.Context, filter Filter) (plan *Plan, err error) {
 	s, err := a.selectForChange(ctx, &filter)
 	if err == nil {
-		plan, err = s.planCancel(ctx, true)
+		plan, err = s.planCancel(ctx, new(jobtable.DueTimes))
 	}
 	return plan, wrapError("select the jobs to cancel", err)
 }
@@ -81,20 +80,22 @@ func (a *Admin) selectForChange(ctx context.Context, f *Filter) (*selection, err
 	return a.selectJobs(ctx, f, true)
 }
 
-func (p *Plan) add(r *jobtable.Row) {
-	p.Count++
-	p.ByStatus[Status(r.Status)]++
+func (p *Plan) count() {
+	p.Count = len(p.rowless) + len(p.rows)
+	p.ByStatus = make(map[Status]int)
+	for _, r := range slices.Concat(p.rowless, p.rows) {
+		p.ByStatus[Status(r.Status)]++
+	}
 }
 
 func (p *Plan) addRow(r *jobtable.Row) {
-	p.add(r)
 	r.Args = "" // a plan can have many rows
 	r.Metadata = ""
 	p.rows = append(p.rows, r)
 }
 
 // planCancel looks for jobs without a row first, so that it can't miss one that gets its row in between.
-func (s *selection) planCancel(ctx context.Context, withScheduled bool) (*Plan, error) {
+func (s *selection) planCancel(ctx context.Context, due *jobtable.DueTimes) (*Plan, error) {
 	p := &Plan{ByStatus: make(map[Status]int), client: s.client}
 	if !s.keepStatuses(jobtable.UnfinishedStatuses) {
 		return p, nil
@@ -102,14 +103,14 @@ func (s *selection) planCancel(ctx context.Context, withScheduled bool) (*Plan, 
 	isNewer := func(r *jobtable.Row) bool { return !s.filter.AsOf.IsZero() && r.AddedAt().After(s.filter.AsOf) }
 	isCounted := make(map[string]bool)
 	if slices.Contains(s.search.Statuses, jobtable.Queued) {
-		for r, err := range s.listRowless(ctx, withScheduled) {
-			if err != nil {
-				return nil, err
-			}
+		rowless, err := s.listRowless(ctx, due)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range rowless {
 			isRepeated := r.ID != "" && isCounted[r.ID]
 			isLate := r.Sequence != 0 && isNewer(r) // a scheduled event doesn't say when it was added
-			if !isRepeated && !isLate && storehook.PassesJobCheck(ctx, r.ID, r.Version) {
-				p.add(r)
+			if !isRepeated && !isLate {
 				p.rowless = append(p.rowless, r)
 				isCounted[r.ID] = true
 			}
@@ -119,11 +120,12 @@ func (s *selection) planCancel(ctx context.Context, withScheduled bool) (*Plan, 
 		if err != nil {
 			return nil, err
 		}
-		if !isNewer(r) && !isCounted[r.ID] && storehook.PassesJobCheck(ctx, r.ID, r.Version) {
+		if !isNewer(r) && !isCounted[r.ID] {
 			p.addRow(r)
 		}
 	}
 	p.rows = slices.Concat(splitForCancel(p.rows)...)
+	p.count()
 	return p, nil
 }
 
@@ -148,13 +150,23 @@ func (s *selection) planRetry(ctx context.Context) (*Plan, error) {
 			return nil, err
 		}
 		hasChanged := !s.filter.AsOf.IsZero() && r.UpdatedAt > s.filter.AsOf.UnixMicro()
-		if !r.IsErased && !hasChanged && storehook.PassesJobCheck(ctx, r.ID, r.Version) {
+		if !r.IsErased && !hasChanged {
 			p.addRow(r)
 		}
 	}
 	unpublished, others := splitRows(p.rows, (*jobtable.Row).IsUnpublished)
 	p.rows = slices.Concat(others, unpublished) // or a last job would start before its members have been retried
+	p.count()
 	return p, nil
+}
+
+// Narrow calls keep for each of the plan's jobs, and leaves out those for which it returns false. Use it to act, in a later
+// request, on just the jobs that a user has confirmed. A job's version changes whenever it starts or is retried.
+func (p *Plan) Narrow(keep func(id string, version int64) bool) {
+	isLeftOut := func(r *jobtable.Row) bool { return !keep(r.ID, r.Version) }
+	p.rowless = slices.DeleteFunc(p.rowless, isLeftOut)
+	p.rows = slices.DeleteFunc(p.rows, isLeftOut)
+	p.count()
 }
 
 // Apply acts on the jobs that the plan has counted, and on no others. It works in batches, so after an error the outcome
