@@ -107,7 +107,7 @@ func readGroups(ctx context.Context, companions []*companion) (map[*companion]*r
 	if len(companions) == 0 {
 		return groups, nil
 	}
-	infos, err := companions[0].stream.Client().Groups(store.AllowPending(ctx), listStreamNames(companions)...)
+	infos, err := companions[0].stream.Client().Groups(store.AllowPending(ctx), nameStreams(companions)...)
 	for _, c := range companions {
 		for i := range infos {
 			if infos[i].Stream == c.stream.Name() && infos[i].Name == c.group.Name() {

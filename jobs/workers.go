@@ -143,7 +143,7 @@ func readSettings(ctx context.Context, companions []*companion) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
-	streams, err := rheohook.Jobs.ReadStreams(companions[0].stream.Client(), ctx, listStreamNames(companions)...)
+	streams, err := rheohook.Jobs.ReadStreams(companions[0].stream.Client(), ctx, nameStreams(companions)...)
 	if err != nil {
 		return err
 	}
@@ -161,7 +161,7 @@ func listSiblings(companions []*companion) (all []*companion) {
 	return all
 }
 
-func listStreamNames(companions []*companion) (names []string) {
+func nameStreams(companions []*companion) (names []string) {
 	for _, c := range companions {
 		names = append(names, c.stream.Name())
 	}

@@ -11,14 +11,20 @@ JSON_TABLE(CONVERT($1 USING utf8mb4), '$[*]' COLUMNS (id varchar(32) CHARACTER S
 -- name: surveyed_sqlite
 (SELECT value AS id FROM json_each($1)) s
 
--- name: first_by_run_at
-ORDER BY run_at, id LIMIT 1
+-- name: by_run_at
+ORDER BY run_at, id
 
--- name: first_by_run_at_mysql
-ORDER BY run_at LIMIT 1
+-- name: by_updated_at
+ORDER BY updated_at
+
+-- name: by_run_at_mysql
+-- In a dependent subquery, MySQL would read and sort all rows. The forced index has this order anyway.
+
+-- name: by_updated_at_mysql
+-- Likewise.
 
 -- name: earliest_run_at
-SELECT s.id, (SELECT run_at FROM {table} {use in_status} WHERE stream_id = s.id AND status = k.status AND id <> '' {:first_by_run_at}) AS earliest
+SELECT s.id, (SELECT run_at FROM {table} {use in_status} WHERE stream_id = s.id AND status = k.status AND id <> '' {:by_run_at} LIMIT 1) AS earliest
 FROM {:surveyed}
 
 -- name: survey_waiting
@@ -30,10 +36,10 @@ FROM {:surveyed}
 -- name: survey_due
 {:earliest_run_at}, (SELECT 'running' AS status UNION ALL SELECT 'queued' UNION ALL SELECT 'retrying') k
 UNION ALL SELECT s.id, (
-    SELECT run_at FROM {table} {use cancelled} WHERE cancel_requested = TRUE AND status = 'cancelled' AND stream_id = s.id {:first_by_run_at}
+    SELECT run_at FROM {table} {use cancelled} WHERE cancel_requested = TRUE AND status = 'cancelled' AND stream_id = s.id {:by_run_at} LIMIT 1
 ) FROM {:surveyed}
 
 -- name: survey_finished
 SELECT s.id, (
-    SELECT updated_at FROM {table} {use finished} WHERE stream_id = s.id AND status = k.status AND {:is_removable} ORDER BY updated_at LIMIT 1
+    SELECT updated_at FROM {table} {use finished} WHERE stream_id = s.id AND status = k.status AND {:is_removable} {:by_updated_at} LIMIT 1
 ) FROM {:surveyed}, (SELECT 'succeeded' AS status UNION ALL SELECT 'failed' UNION ALL SELECT 'cancelled') k
