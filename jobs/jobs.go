@@ -116,8 +116,7 @@ type class struct {
 
 	// known is the stream as this process last read it. A statement that adds a row checks that it still exists.
 	known    atomic.Pointer[jobtable.Stream]
-	running  *runningJobs // of all classes
-	warnedAt sync.Map     // an *atomic.Int64 in Unix seconds for each message
+	warnedAt sync.Map // an *atomic.Int64 in Unix seconds for each message
 
 	deciding [64]sync.Mutex // by unique key; see findEarlierTwin
 }
@@ -152,7 +151,7 @@ func New[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], 
 func newClass(client storehook.JobClient, group *rheo.Group) *class {
 	stream := group.Stream()
 	logger := client.Logger.With(slog.String("stream", stream.Name()), slog.String("group", group.Name()))
-	return &class{client: client, group: group, stream: stream, logger: logger, running: new(runningJobs)}
+	return &class{client: client, group: group, stream: stream, logger: logger}
 }
 
 func openClass[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], name string) (*class, error) {

@@ -31,8 +31,8 @@ type Removal struct {
 }
 
 // NewRemovals returns a cursor for each status.
-func NewRemovals() (removals []*Removal) {
-	for _, status := range FinishedStatuses {
+func NewRemovals(statuses ...string) (removals []*Removal) {
+	for _, status := range statuses {
 		removals = append(removals, &Removal{status: status, from: math.MinInt64})
 	}
 	return removals
@@ -50,12 +50,12 @@ func (t *Table) RemovePage(
 	for i, r := range removals {
 		queries[i] = t.newStatement("list_old", streamID, r.status, r.from, before.UnixMicro(), ListSize)
 	}
-	pages, err := t.readByStatus(ctx, queries)
+	rows, err := t.queryRows(ctx, t.pool, State, t.unite(queries))
 	if err != nil {
 		return 0, nil, err
 	}
 	for _, r := range removals {
-		page := pages[r.status]
+		page := selectPage(rows, streamID, r.status)
 		r.from = math.MinInt64
 		if len(page) == 0 {
 			continue
@@ -90,7 +90,7 @@ func (t *Table) removeChosen(ctx context.Context, rows []*Row, before time.Time,
 
 // RemoveOld calls RemovePage for one whole round.
 func (t *Table) RemoveOld(ctx context.Context, streamID string, before time.Time, choose Choose) (total int64, err error) {
-	for removals := NewRemovals(); len(removals) > 0 && err == nil; {
+	for removals := NewRemovals(FinishedStatuses...); len(removals) > 0 && err == nil; {
 		var removed int64
 		removed, removals, err = t.RemovePage(ctx, streamID, before, removals, choose)
 		total += removed

@@ -4,6 +4,7 @@ import (
 	"context"
 	"iter"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer"
@@ -32,12 +33,6 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, Drai
 	FindEvents func(s *Stream, ctx context.Context, partitions int, rows []*jobtable.Row) (map[*jobtable.Row]*Event, error)
 	// FindFates returns what has become of each job's event.
 	FindFates func(g *Group, ctx context.Context, rows []*jobtable.Row) ([]jobtable.Fate, error)
-	// DropDeliverable leaves out the finished jobs whose events are in the log, unfinished or dead letters.
-	DropDeliverable func(g *Group, ctx context.Context, rows []*jobtable.Row) ([]*jobtable.Row, error)
-	// FailDead marks those of the jobs as failed whose events are dead letters.
-	FailDead func(g *Group, ctx context.Context, rows []*jobtable.Row) error
-	// SummarizeLetters returns two numbers, of which one changes when the group gets a dead letter.
-	SummarizeLetters func(g *Group, ctx context.Context) (count, lastFailedAt int64, err error)
 	// ListUnfinished yields the matching events that the group has yet to finish, and the scheduled ones unless due is nil.
 	ListUnfinished func(g *Group, ctx context.Context, f Filter, due *jobtable.DueTimes) iter.Seq2[Event, error]
 	// Reopen redelivers the events of jobs that are to run again.
@@ -60,6 +55,8 @@ type JobClient struct {
 	Logger   *slog.Logger
 	Process  string
 	Injector observe.Injector // nil unless the client's observer adds a trace to events
+	// Backgrounds is where package jobs keeps what the client does for each SQL table, by the table's name.
+	Backgrounds *sync.Map
 }
 
 // QueueParts is what package jobs attaches to a consumer. The user's consumer has only Queue, and that of each priority
@@ -88,6 +85,8 @@ type Companion[Delivery any] interface {
 	Start(ctx context.Context) (stop func())
 	// AfterDrain catches up on that work.
 	AfterDrain(ctx context.Context)
+	// IsThorough reports whether even an empty drain is to check all retained copies, of which each failed job has one.
+	IsThorough() bool
 }
 
 // Recorder keeps the rows of one class's jobs.
