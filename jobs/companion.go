@@ -23,9 +23,7 @@ type companion struct {
 	workers      *workers
 	runTasks     atomic.Pointer[taskGroup] // those of the queue's Run, while that is running the class
 	hasOneWorker bool
-
-	hasOnlyJobs bool                            // no delivery is an ordinary event
-	settings    atomic.Pointer[jobtable.Stream] // nil unless the table is from Open and the class exists
+	settings     atomic.Pointer[jobtable.Stream] // nil unless the table is from Open and the class exists
 
 	// consumed is the stream of the consumer's current run, which ends if that stream is deleted. A late handler must
 	// not add its job to a new stream of the same name.
@@ -110,7 +108,7 @@ func (c *companion) Handle(ctx context.Context, d *rheo.Delivery, work handlerWo
 // isJob is false for an event that is a job only if it reaches a handler from [Handle].
 func (c *companion) isJob(d *rheo.Delivery) bool {
 	isMarked := d.Metadata[jobtable.UniqueEntry] != "" || d.Metadata[jobtable.PeriodicEntry] != ""
-	return c.hasOnlyJobs || isMarked || jobtable.IsInserted(c.stream.Name(), d.ID)
+	return c.workers.queue.isFromOpen || isMarked || jobtable.IsInserted(c.stream.Name(), d.ID)
 }
 
 // Record implements [storehook.Recorder].

@@ -33,15 +33,8 @@ package jobs
 
 // # Changing the source
 //
-// Rheo decides when a job runs, and the row records how it went. Two rules keep them in agreement:
-//
-//   - An event is acknowledged only after its row has finished. If the process crashes in between, the redelivery finds
-//     the finished row and does nothing.
-//   - Each start gives the row a new random version, and a save succeeds only if the row still has the version of its
-//     run. A handler that has lost its lease therefore can't overwrite the run that has replaced it.
-//
-// Read add.go, run.go and workers.go first. A twin is another job with the same unique key. The rows and their SQL
-// are in internal/jobtable, and the store runs that SQL. The tests need drivers, and are in internal/tests/jobstest.
+// Read docs/design/jobs.md first, which follows a job through these files. The rows and their SQL are in
+// internal/jobtable, and the store runs that SQL. The tests need drivers, and are in internal/tests/jobstest.
 
 import (
 	"cmp"

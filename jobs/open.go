@@ -33,7 +33,7 @@ const (
 // Beyond what it does for a table from [New], [Table.Run] then does the following:
 //
 //   - It removes the jobs that finished longer ago than the stream's MaxAge. A job stays while its event is in the log or
-//     its batch is unfinished, and a failed job stays until you discard its dead letter.
+//     its batch's last job needs it, and a failed job stays until you discard its dead letter.
 //   - It runs the jobs of every priority that the queue has, even one that only another process has asked for.
 func Open[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X], name string, options *Options) (*Table[X], error) {
 	t, err := open(ctx, client, txs, name, options)

@@ -38,7 +38,7 @@ func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptio
 	pool := new(consumer.Pool)
 	for _, class := range t.queue.list() {
 		c := &companion{
-			class: class, workers: w, inPool: pool.AddClass(), hasOneWorker: hasOneWorker, hasOnlyJobs: t.queue.isFromOpen,
+			class: class, workers: w, inPool: pool.AddClass(), hasOneWorker: hasOneWorker,
 			noted: make(map[string]bool), removals: jobtable.NewRemovals(jobtable.FinishedStatuses...),
 			sweeps: newSweeps(jobtable.Running, jobtable.Queued, jobtable.Retrying, jobtable.Cancelled),
 		}
