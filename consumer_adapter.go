@@ -199,10 +199,15 @@ func (g consumedGroup) HasWaiters() bool { return g.stream.client.watches.hasWai
 func (c *Consumer) adaptHandlers() consumer.Handlers {
 	if companion := c.jobs.Companion; companion != nil {
 		work := asJobWork(c.handler)
-		return consumer.Handlers{One: func(ctx context.Context, l *lease.Lease) error { return companion.Handle(ctx, deliveryOf(l), work) }}
+		one := func(ctx context.Context, l *lease.Lease) error {
+			recallHigherAttempts(l)
+			return companion.Handle(ctx, deliveryOf(l), work)
+		}
+		return consumer.Handlers{One: one}
 	}
 	if c.batchHandler == nil {
 		one := func(ctx context.Context, l *lease.Lease) error {
+			recallHigherAttempts(l)
 			return leaveToPeers(ctx, c.handler(ctx, deliveryOf(l)), l)
 		}
 		return consumer.Handlers{One: one}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer"
+	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
@@ -114,6 +115,7 @@ func (c *policyCall) handle(ctx context.Context, handler Handler) error {
 	if !IsFailure(err) || consumer.IsExcused(ctx, err, c.delivery.held, c.settings.isStopping()) {
 		return err
 	}
+	c.rememberHigherAttempts()
 	var asked *consumer.OutcomeError
 	hasAsked := errors.As(err, &asked)
 	isRejected := hasAsked && asked.Kind == store.Reject
@@ -137,6 +139,23 @@ func (c *policyCall) applyLimits() {
 	}
 	if c.Timeout != 0 && c.settings.canRaiseTimeout {
 		c.delivery.held.AllowTime(c.Timeout)
+	}
+}
+
+// rememberHigherAttempts lets a later attempt have the policy's limit even if it fails in middleware, before it gets here.
+func (c *policyCall) rememberHigherAttempts() {
+	if !c.settings.canRaiseAttempts {
+		return
+	}
+	if c.MaxAttempts < 0 || c.MaxAttempts > max(consumer.RunOf(c.delivery.held).MaxAttempts(), 0) {
+		c.settings.higherAttempts.Store(c.delivery.Type, c.MaxAttempts)
+	}
+}
+
+// recallHigherAttempts gives a lease the limit that its type's policy has had in this run, if that exceeds the group's.
+func recallHigherAttempts(l *lease.Lease) {
+	if limit, ok := settingsOfRun(consumer.RunOf(l)).higherAttempts.Load(l.Event.Type); ok {
+		l.SetPolicyAttempts(limit.(int))
 	}
 }
 
@@ -252,8 +271,9 @@ type runSettings struct {
 	stopping         <-chan struct{}
 	companion        storehook.Companion[Delivery]
 
-	isStrict atomic.Bool // the group had StrictOrder when the run last read it
-	warnings sync.Map    // the type names and messages that have been logged
+	isStrict       atomic.Bool // the group had StrictOrder when the run last read it
+	higherAttempts sync.Map    // by type name; see rememberHigherAttempts
+	warnings       sync.Map    // the type names and messages that have been logged
 }
 
 func settingsOfRun(r *consumer.Run) *runSettings { return r.Group.(consumedGroup).settings }

@@ -37,10 +37,12 @@ type companion struct {
 	busy   sync.Map        // the warnings of the running chores
 
 	// Each of these belongs to one kind of chore.
-	letters   letterSummary
-	sweeps    []*jobtable.Sweep
-	removals  []*jobtable.Removal
-	keptAllAt atomic.Pointer[jobtable.Stream] // the settings with which no expired job could be removed
+	letters    letterSummary
+	sweeps     []*jobtable.Sweep
+	sweptState string // from readStates, as of the last sweep, unless that has found something
+	removals   []*jobtable.Removal
+	keptAllAt  atomic.Pointer[jobtable.Stream] // the settings with which no expired job could be removed
+	finishedAt atomic.Int64                    // of this process's latest job, in microseconds; 0 once that has expired
 
 	// planCleanUp sets these for a drain.
 	isThorough  atomic.Bool
@@ -116,7 +118,9 @@ func (c *companion) Record(ctx context.Context, d *rheo.Delivery, work handlerWo
 	batchID := d.Metadata[batchEntry]
 	isAcknowledged := false // the handler may call runtime.Goexit
 	defer func() {
-		if !isAcknowledged {
+		if isAcknowledged {
+			c.finishedAt.Store(time.Now().UnixMicro())
+		} else {
 			c.unended.add(&d.Event)
 		}
 		if batchID != "" {
@@ -176,7 +180,14 @@ func (c *companion) SkipFinished(ctx context.Context, deliveries []*rheo.Deliver
 	})
 	areOver := make([]bool, len(slots))
 	for i, slot := range slots {
-		areOver[i] = slot.Row != nil && isOver(slot.Row)
+		switch {
+		case slot.Row != nil:
+			areOver[i] = isOver(slot.Row)
+		case slot.IsDuplicate:
+			areOver[i] = true
+		default:
+			areOver[i] = c.newRun(deliveries[i], c).cancelDuplicate(ctx, stream, slot.ID)
+		}
 	}
 	return areOver
 }

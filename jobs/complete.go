@@ -61,7 +61,7 @@ func (r *run) completeIn(ctx context.Context, tx jobtable.Tx) (err error) {
 func (r *run) endIn(ctx context.Context, tx jobtable.Tx, o *jobtable.Outcome) error {
 	row := *r.row
 	row.End(o)
-	isSwapped, _, err := r.table.SwapInTx(ctx, tx, r.row, &row)
+	isSwapped, err := r.table.CompleteInTx(ctx, tx, r.row, &row)
 	if err != nil || isSwapped {
 		return err
 	}

@@ -55,6 +55,23 @@ func (r *run) findEarlierTwin(ctx context.Context, row *jobtable.Row) (twin stri
 	return cmp.Or(twin, oldest.ID), err
 }
 
+// cancelDuplicate gives an occurrence that is a duplicate its cancelled row ahead of the start, and reports whether it did.
+func (r *run) cancelDuplicate(ctx context.Context, owner *jobtable.Stream, id string) bool {
+	if r.event.Metadata[jobtable.UniqueEntry] == "" {
+		return false
+	}
+	r.owner = owner
+	row := r.table.NewRow(owner, r.group.Name(), id, r.event, r.event.Timestamp)
+	row.Locate(r.event)
+	twin, err := r.findEarlierTwin(ctx, row)
+	if err != nil || twin == "" {
+		return false
+	}
+	row.Skip(jobtable.DescribeTwin(twin))
+	isAdded, _, _ := r.table.Add(ctx, row) // after an error, the start decides
+	return isAdded
+}
+
 // listWaitingBefore returns the undecided occurrences of all classes that fell due from the given time on, but before the row's.
 func (r *run) listWaitingBefore(ctx context.Context, row *jobtable.Row, since int64) (waiting []*jobtable.Row, err error) {
 	filter := rheo.Filter{

@@ -120,9 +120,15 @@ func findQueue(ctx context.Context, pool jobtable.Pool, name string, table *jobt
 	if err != nil || found.isRecorded || len(records) == 0 {
 		return found, err
 	}
-	return found, fmt.Errorf("%w: the queue has its jobs in the table %s, not in %s; set Options.Table to %[2]q, or if you mean to "+
-		"change the queue's table, first call jobs.New once with the new table and the group %[4]q",
-		rheo.ErrConflict, records[len(records)-1].Name, table.Name, found.group)
+	var recorded []string
+	for _, record := range records {
+		if !slices.Contains(recorded, record.Name) {
+			recorded = append(recorded, record.Name)
+		}
+	}
+	return found, fmt.Errorf("%w: the queue has its jobs in the table %s, not in %s; set Options.Table to the one that its workers use, "+
+		"or if you mean to change the queue's table, first call jobs.New once with the new table and the group %q",
+		rheo.ErrConflict, strings.Join(recorded, " or "), table.Name, found.group)
 }
 
 func listStreamNames(queue string) []string {

@@ -3,6 +3,7 @@ package jobs
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -35,8 +36,8 @@ const (
 // a dead letter ends it.
 func (c *companion) AfterDrain(ctx context.Context) {
 	err := c.failDead(ctx, c.unended.list())
-	err = errors.Join(err, c.advanceSweeps(ctx, 0, newSweeps(jobtable.Queued, jobtable.Retrying)))
-	if err != nil {
+	_, sweepErr := c.advanceSweeps(ctx, 0, newSweeps(jobtable.Queued, jobtable.Retrying))
+	if err = errors.Join(err, sweepErr); err != nil {
 		c.warn(ctx, "cannot compare the jobs with their events; the next run tries again", err)
 	}
 }
@@ -154,6 +155,8 @@ func (c *companion) failDead(ctx context.Context, events []*match.Event) error {
 	return err
 }
 
+var sweptStatuses = []string{jobtable.Running, jobtable.Queued, jobtable.Retrying, jobtable.Cancelled}
+
 func newSweeps(statuses ...string) (sweeps []*jobtable.Sweep) {
 	for _, status := range statuses {
 		sweeps = append(sweeps, &jobtable.Sweep{Status: status})
@@ -163,11 +166,12 @@ func newSweeps(statuses ...string) (sweeps []*jobtable.Sweep) {
 
 func findOverdue(ctx context.Context, members []*companion) error {
 	earliest, err := survey(ctx, members, jobtable.SurveyDue)
+	var overdue []*companion
 	for _, c := range members {
 		dueAt, hasJobs := earliest[c.findStreamID()]
 		switch {
 		case hasJobs && time.Since(dueAt) > sweepInterval:
-			c.dispatch(cannotSweep, func(ctx context.Context) error { return c.advanceSweeps(ctx, sweepInterval, c.sweeps) })
+			overdue = append(overdue, c)
 		case c.consumed.Load() == nil: // the stream may have been replaced, or have yet to record the queue
 			c.dispatch(cannotSweep, func(ctx context.Context) error {
 				_, err := c.findStream(ctx)
@@ -175,25 +179,76 @@ func findOverdue(ctx context.Context, members []*companion) error {
 			})
 		}
 	}
-	return err
+	states, readErr := readStates(ctx, overdue)
+	for _, c := range overdue {
+		c.dispatch(cannotSweep, func(ctx context.Context) error {
+			if states[c] != "" && states[c] == c.sweptState {
+				return nil
+			}
+			c.sweptState = ""
+			concluded, err := c.advanceSweeps(ctx, sweepInterval, c.sweeps)
+			if concluded == 0 && err == nil {
+				c.sweptState = states[c]
+			}
+			return err
+		})
+	}
+	return errors.Join(err, readErr)
+}
+
+// readStates returns a text for each class that changes whenever a sweep could come to another result, so that a job that
+// only waits for its retry isn't checked again and again. The text is empty if a class has running jobs or many others.
+func readStates(ctx context.Context, overdue []*companion) (map[*companion]string, error) {
+	overdue = filter(overdue, func(c *companion) bool { return c.consumer.Health().InFlight == 0 })
+	groups, err := readGroups(ctx, overdue)
+	if err != nil || len(groups) == 0 {
+		return nil, err
+	}
+	quietSince := time.Now().Add(-sweepInterval)
+	var sweeps []*jobtable.Sweep
+	for _, c := range overdue {
+		for _, status := range sweptStatuses {
+			sweeps = append(sweeps, &jobtable.Sweep{StreamID: c.findStreamID(), Status: status, DueBefore: quietSince})
+		}
+	}
+	pages, err := overdue[0].table.AdvanceSweeps(ctx, sweepPage, sweeps)
+	if err != nil {
+		return nil, err
+	}
+	states := make(map[*companion]string)
+	for i, c := range overdue {
+		rows := slices.Concat(pages[i*len(sweptStatuses):][:len(sweptStatuses)]...)
+		isBusy := func(r *jobtable.Row) bool {
+			return r.Status == jobtable.Running || r.UpdatedAt >= quietSince.UnixMicro()
+		}
+		if g := groups[c]; g != nil && len(rows) < sweepPage && !slices.ContainsFunc(rows, isBusy) {
+			states[c] = fmt.Sprintln(g.ID, g.Unfinished, g.Retrying, g.DeadLetters, g.LastFailedAt, g.OldestUnfinished)
+			for _, r := range rows {
+				states[c] += fmt.Sprintln(r.ID, r.UpdatedAt)
+			}
+		}
+	}
+	return states, nil
 }
 
 // advanceSweeps reconciles the jobs that are due but haven't changed for quietTime. Each sweep stops once it has checked a
 // page that is healthy, so that a backlog costs next to nothing.
-func (c *companion) advanceSweeps(ctx context.Context, quietTime time.Duration, sweeps []*jobtable.Sweep) (err error) {
+func (c *companion) advanceSweeps(ctx context.Context, quietTime time.Duration, sweeps []*jobtable.Sweep) (total int, err error) {
 	for len(sweeps) > 0 && err == nil {
-		sweeps, err = c.sweepPages(ctx, time.Now().Add(-quietTime), sweeps)
+		var concluded int
+		concluded, sweeps, err = c.sweepPages(ctx, time.Now().Add(-quietTime), sweeps)
+		total += concluded
 	}
-	return err
+	return total, err
 }
 
-// sweepPages returns the sweeps that should continue.
-func (c *companion) sweepPages(ctx context.Context, quietSince time.Time, sweeps []*jobtable.Sweep) (next []*jobtable.Sweep, err error) {
+// sweepPages returns the number of jobs that were out of date, and the sweeps that should continue.
+func (c *companion) sweepPages(ctx context.Context, quietSince time.Time, sweeps []*jobtable.Sweep) (total int, next []*jobtable.Sweep, err error) {
 	ctx, cancel := context.WithTimeout(ctx, maxCallTime)
 	defer cancel()
 	stream, err := c.findStream(ctx)
 	if err != nil {
-		return nil, err
+		return 0, nil, err
 	}
 	for _, s := range sweeps {
 		s.StreamID = stream.ID
@@ -201,16 +256,17 @@ func (c *companion) sweepPages(ctx context.Context, quietSince time.Time, sweeps
 	}
 	pages, err := c.table.AdvanceSweeps(ctx, sweepPage, sweeps)
 	if err != nil {
-		return nil, err
+		return 0, nil, err
 	}
 	for i, s := range sweeps {
 		concluded, concludeErr := c.concludeQuiet(ctx, pages[i], quietSince)
 		err = errors.Join(err, concludeErr)
+		total += concluded
 		if concluded > 0 && !s.IsAtStart() {
 			next = append(next, s)
 		}
 	}
-	return next, err
+	return total, next, err
 }
 
 func (c *companion) concludeQuiet(ctx context.Context, rows []*jobtable.Row, quietSince time.Time) (concluded int, err error) {

@@ -45,7 +45,8 @@ func (c *class) removeOld(ctx context.Context, age time.Duration) (removed int64
 }
 
 // Some expired jobs have to stay, such as failed ones with dead letters. To keep them from costing anything much, a class
-// stops at the first page of which nothing may go. It then takes turns with all such classes until its log is trimmed.
+// stops at the first page of which nothing may go, and continues in the next round. After the last page, it takes turns with
+// all such classes until its log is trimmed, or until the latest job that it has finished expires.
 
 const (
 	roundsPerTurn = 2
@@ -67,6 +68,10 @@ func (r *removalRounds) findExpired(ctx context.Context, members []*companion) e
 		if !hasFinished || settings == nil || settings.MaxAge <= 0 || time.Since(finishedAt) < settings.MaxAge {
 			continue
 		}
+		if latest := c.finishedAt.Load(); latest != 0 && time.Since(time.UnixMicro(latest)) >= settings.MaxAge {
+			c.finishedAt.CompareAndSwap(latest, 0)
+			c.keptAllAt.Store(nil)
+		}
 		if before := c.keptAllAt.Load(); before != nil && slices.Equal(before.First, settings.First) {
 			stuck = append(stuck, c)
 		} else {
@@ -84,7 +89,7 @@ func (r *removalRounds) findExpired(ctx context.Context, members []*companion) e
 func (c *companion) removeSome(ctx context.Context) error {
 	settings := c.settings.Load()
 	removed, err := c.removeExpired(ctx, settings, c.removals, false)
-	if removed > 0 {
+	if removed > 0 || slices.ContainsFunc(c.removals, (*jobtable.Removal).IsUnderWay) {
 		c.keptAllAt.Store(nil)
 	} else if err == nil {
 		c.keptAllAt.Store(settings)

@@ -40,7 +40,7 @@ func (t *Table[X]) NewConsumer(handler rheo.Handler, options *rheo.ConsumerOptio
 		c := &companion{
 			class: class, workers: w, inPool: pool.AddClass(), hasOneWorker: hasOneWorker,
 			noted: make(map[string]bool), removals: jobtable.NewRemovals(jobtable.FinishedStatuses...),
-			sweeps: newSweeps(jobtable.Running, jobtable.Queued, jobtable.Retrying, jobtable.Cancelled),
+			sweeps: newSweeps(sweptStatuses...),
 		}
 		c.consumer = rheo.NewConsumer(class.group, handler, options)
 		rheohook.Jobs.Attach(c.consumer, queueParts{Companion: c, Class: c.inPool})

@@ -21,8 +21,8 @@ import (
 type attemptLimit struct {
 	value atomic.Int64 // as of the last describeGroup
 
-	mu          sync.Mutex
-	confirmedAt time.Time
+	mu     sync.Mutex
+	readAt time.Time // see confirmMaxAttempts
 }
 
 // MaxAttempts returns the group's limit, which is negative if there is none.
@@ -33,29 +33,26 @@ func MaxAttemptsOf(l *lease.Lease) int { return cmp.Or(l.PolicyAttempts(), RunOf
 
 // markLastAttempts marks the retries that must be stored as rejections.
 func (r *Run) markLastAttempts(ctx context.Context, batch []lease.Settlement) {
-	isConfirmed := false
 	for i := range batch {
 		s := &batch[i]
 		if s.Decision.Outcome != store.Retry {
 			continue
 		}
-		if !isConfirmed && s.Lease.IsOutOfAttempts(r.MaxAttempts()) {
-			r.confirmMaxAttempts(ctx)
-			isConfirmed = true
+		if s.Lease.IsOutOfAttempts(r.MaxAttempts()) {
+			r.confirmMaxAttempts(ctx, s.Lease)
 		}
 		s.Decision.IsLast = s.Lease.IsOutOfAttempts(r.MaxAttempts())
 	}
 }
 
 // confirmMaxAttempts rereads the group before an event becomes a dead letter, because an operator may have raised the
-// limit or set StrictOrder to prevent just that. A flood of dead letters costs only one read per second.
-func (r *Run) confirmMaxAttempts(ctx context.Context) {
+// limit or set StrictOrder to prevent just that. For a second, one read serves all the events fetched before it.
+func (r *Run) confirmMaxAttempts(ctx context.Context, l *lease.Lease) {
 	r.attempts.mu.Lock()
 	defer r.attempts.mu.Unlock()
-	if time.Since(r.attempts.confirmedAt) < time.Second {
+	if time.Since(r.attempts.readAt) < min(l.TimeSinceFetch(), time.Second) {
 		return
 	}
-	if _, err := r.describeGroup(ctx); err == nil { // otherwise the known limit stands
-		r.attempts.confirmedAt = time.Now()
-	}
+	r.attempts.readAt = time.Now()
+	_, _ = r.describeGroup(ctx) // after an error, the known limit stands
 }

@@ -95,14 +95,14 @@ func RequeueAll(ctx context.Context, rows []*Row, edit Edit) (edited []*Row, twi
 	return edited, twins, err
 }
 
-// ConcludeAll calls [Row.Conclude] with each row's fate, and returns the number of jobs that it has finished.
+// ConcludeAll calls [Row.Conclude] with each row's fate, and returns the number of jobs that were out of date.
 func ConcludeAll(ctx context.Context, rows []*Row, fates []Fate) (int, error) {
 	byID := make(map[string]*Fate, len(rows))
 	for i, r := range rows {
 		byID[r.ID] = &fates[i]
 	}
-	edited, _, err := TryEdits(ctx, rows, func(r *Row) bool { return r.Conclude(byID[r.ID]) })
-	return len(edited), err
+	edited, missed, err := TryEdits(ctx, rows, func(r *Row) bool { return r.Conclude(byID[r.ID]) })
+	return len(edited) + len(missed), err
 }
 
 // FitProgress returns what a row keeps of a progress report.

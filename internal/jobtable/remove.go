@@ -38,6 +38,9 @@ func NewRemovals(statuses ...string) (removals []*Removal) {
 	return removals
 }
 
+// IsUnderWay reports whether the cursor is in the middle of a round.
+func (r *Removal) IsUnderWay() bool { return r.from != math.MinInt64 }
+
 // Choose returns those of the rows that may be removed.
 type Choose func(ctx context.Context, rows []*Row) ([]*Row, error)
 

@@ -301,6 +301,25 @@ func (t *Table) SwapInTx(ctx context.Context, tx Tx, old, row *Row) (isSwapped b
 	return w.isApplied, "", err
 }
 
+// CompleteInTx is like SwapInTx for a job that has succeeded, and whose row is as its start has left it.
+func (t *Table) CompleteInTx(ctx context.Context, tx Tx, old, row *Row) (isSwapped bool, err error) {
+	if t.dialect != Postgres {
+		isSwapped, _, err = t.SwapInTx(ctx, tx, old, row)
+		return isSwapped, err
+	}
+	newWrite(old, row)
+	result, isEncoded := encodeResult(row.Result)
+	var revisions []int64
+	statement := t.newStatement("complete", row.ID, old.revision, row.revision, row.Error, row.attempts, result, isEncoded, row.Progress, row.UpdatedAt)
+	if err := t.run(ctx, tx, Writing, readInto(statement, &revisions, scanValue[int64])); err != nil || len(revisions) == 0 {
+		return false, err
+	}
+	if revisions[0] != row.revision { // the row had been removed
+		return false, t.Remove(ctx, tx, []string{row.ID})
+	}
+	return true, nil
+}
+
 // EditLocked locks a row and edits it. It returns the row as it is afterwards, or nil if the stream has no such row.
 func (t *Table) EditLocked(ctx context.Context, streamID, id string, edit Edit) (row *Row, isEdited bool, err error) {
 	var found *Row

@@ -96,6 +96,30 @@ func TestIdleQueuesCostAboutAsMuchAsTheirStreams(t *testing.T) {
 	})
 }
 
+func TestJobThatAwaitsItsRetryIsCheckedOnlyAfterAChange(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		m, statements := b.openLogged()
+		failForLong := func(context.Context, *rheo.Delivery, string) error { return rheo.RetryAfter(time.Hour, errBusy) }
+		var tenant *mailer
+		var id string
+		countRounds := func(from, to int) int {
+			for i := from; i < to; i++ {
+				tenant = m.openTenant(fmt.Sprint("tenant-", i), "")
+				id = tenant.add(Export.New("", ""))
+				tenant.start(m.route(failForLong, succeed), nil)
+			}
+			passTime(40 * time.Second)
+			statements.reset()
+			passTime(20 * time.Second)
+			return statements.count("rheo_jobs")
+		}
+		expect(b.t, countRounds(0, 1), countRounds(1, 5))
+		must(b.t, tenant.Stream().Group("workers").Seek(b.t.Context(), rheo.End))
+		passTime(11 * time.Second)
+		expect(b.t, tenant.job(id).Status, jobs.Failed)
+	})
+}
+
 func TestLoopsServeExactlyTheRunningQueues(t *testing.T) {
 	inFakeTime(t, func(b *testbed) {
 		m := b.openMailer()
@@ -146,6 +170,48 @@ func TestJobsThatMustStayHoldUpNoOtherQueuesRemoval(t *testing.T) {
 		passTime(81 * time.Second)
 		expect(b.t, tenant.exists(failed), false)
 		expect(b.t, b.count("rheo_jobs"), 3)
+	})
+}
+
+func TestJobThatOutlastsItsEventIsRemovedPromptly(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		m := b.openMailer()
+		succeedLate := func(_ context.Context, d *rheo.Delivery, _ string) error {
+			if d.Attempt == 1 && d.Key == "" {
+				return rheo.RetryAfter(300*time.Second, errBusy)
+			}
+			return nil
+		}
+		for i := range 4 {
+			tenant := m.openTenant(fmt.Sprint("tenant-", i), "")
+			tenant.add(Import.New("", ""))
+			tenant.add(Export.New("", ""))
+			tenant.addCopies(30, Export.New("quick", "")) // the log is trimmed only if few of its events are unfinished
+			tenant.start(m.route(succeedLate, reject), nil)
+		}
+		passTime(315 * time.Second)
+		expect(b.t, b.count("rheo_jobs"), 4)
+	})
+}
+
+func TestRemovalGetsPastTheMembersOfAFailedBatch(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		m := b.openMailer().openTenant("mail", "")
+		succeedSlowly := func(context.Context, *rheo.Delivery, string) error {
+			time.Sleep(time.Millisecond) // or all jobs would finish at the same time
+			return nil
+		}
+		last, _ := m.addBatch(Import.New("", ""), slices.Repeat([]jobs.Request{{Event: Export.New("", "")}}, 850)...)
+		m.drain(m.route(succeedSlowly, reject), nil)
+		passTime(time.Second)
+		later := m.addCopies(30, Export.New("", ""))[0]
+		m.drain(m.route(succeed, reject), nil)
+		passTime(2 * time.Second)
+		_, err := m.Stream().Trim(b.t.Context())
+		must(b.t, err)
+		m.start(m.route(succeed, reject), nil)
+		passTime(52 * time.Second)
+		expect(b.t, fmt.Sprint(m.job(last).Status, " ", m.exists(later), " ", b.count("rheo_jobs")), "failed false 851")
 	})
 }
 

@@ -37,7 +37,7 @@ func TestOpenRefusesAnotherTable(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		m := b.openMailer()
 		_, err := b.openWithTable("other")
-		expectError(b.t, err, rheo.ErrConflict, `set Options.Table to "rheo_jobs"`)
+		expectError(b.t, err, rheo.ErrConflict, "has its jobs in the table rheo_jobs,")
 		expect(b.t, b.hasTable("other"), false)
 		expect(b.t, b.listRecordedTables("mail"), "[rheo_jobs]")
 		_, err = m.client.Stream("mail:high").Info(b.t.Context())
@@ -46,7 +46,7 @@ func TestOpenRefusesAnotherTable(t *testing.T) {
 		_, err = jobs.New(b.t.Context(), m.Stream().Group("auditors"), m.txs, &jobs.Options{Table: "other"})
 		must(b.t, err)
 		_, err = b.openWithTable("other") // which only another group uses
-		expectError(b.t, err, rheo.ErrConflict, `set Options.Table to "rheo_jobs"`)
+		expectError(b.t, err, rheo.ErrConflict, "has its jobs in the table rheo_jobs,")
 	})
 }
 

@@ -122,6 +122,19 @@ func TestUniquePeriodicJobBehindBusyWorker(t *testing.T) {
 	}
 }
 
+func TestDuplicateOccurrencesUseUpNoRate(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		m := b.openMailer()
+		m.configure("mail", &rheo.GroupConfig{Rate: rheo.Rate{Events: 1, Per: 3 * time.Second}})
+		m.Repeat("digest", rheo.Every(time.Second), unique("digest"))
+		m.start(m.route(succeed, succeed), nil)
+		passTime(time.Minute)
+		if runs := b.count("rheo_jobs WHERE status = 'succeeded'"); runs < 14 {
+			b.t.Errorf("the job has run %d times, although the rate allows 20", runs)
+		}
+	})
+}
+
 func TestNextOccurrenceRunsIfTheOldestWasCancelled(t *testing.T) {
 	onAnyDatabase(t, func(b *testbed) {
 		m := b.openMailer()

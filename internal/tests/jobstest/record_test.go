@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -240,6 +241,48 @@ func TestTransactionSavesTheSuccess(t *testing.T) {
 			})), nil)
 			expect(b.t, fmt.Sprint(name, ": ", committed.Status, " ", committed.Result), name+": succeeded done")
 		}
+	})
+}
+
+func TestSerializableTransactionsOfOtherJobsDoNotConflict(t *testing.T) {
+	onDatabases(t, []string{"postgres"}, func(b *testbed) {
+		const count = 8
+		m := b.openMailer()
+		m.addCopies(count, Export.New("", ""))
+		db, err := openDB(b.url, "")
+		must(b.t, err)
+		defer db.Close()
+		begin := func(ctx context.Context, _ *sql.TxOptions) (*sql.Tx, error) {
+			return db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelSerializable})
+		}
+		var completed sync.WaitGroup
+		completed.Add(count)
+		overlap := func(ctx context.Context, tx *sql.Tx, _ *rheo.Delivery, _ string) error {
+			err := m.CompleteTx(ctx, tx)
+			completed.Done()
+			completed.Wait()
+			return err
+		}
+		handler := Export.Handle(rheo.InTx(rheo.NewTransactor(db, begin, nil), overlap)).With(rheo.Policy{MaxAttempts: 1})
+		m.drain(rheo.Route(handler), nil)
+		expect(b.t, b.count("rheo_jobs WHERE status = 'succeeded'"), count)
+	})
+}
+
+func TestTransactionDoesNotBringARemovedJobBack(t *testing.T) {
+	onEachDatabase(t, func(b *testbed) {
+		m := b.openMailer()
+		m.add(Export.New("", ""))
+		var completeErr error
+		m.drain(func(ctx context.Context, d *rheo.Delivery) error {
+			b.exec("DELETE FROM rheo_jobs")
+			return m.txs.Run(ctx, func(tx *sql.Tx) error {
+				completeErr = m.CompleteTx(ctx, tx)
+				return nil
+			}, d)
+		}, nil)
+		expectError(b.t, completeErr, rheo.ErrStaleLease, "complete a job")
+		expect(b.t, b.count("rheo_jobs"), 0)
 	})
 }
 

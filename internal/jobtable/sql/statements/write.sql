@@ -131,6 +131,18 @@ UPDATE {table} j SET {:assignments} FROM (
         $22::bigint, $23::text
 ) u ({:swap_columns}) WHERE {:is_unchanged}
 
+-- name: complete
+-- Saves a success on PostgreSQL. At SERIALIZABLE, an UPDATE would lock the index page that it reads, and so conflict with
+-- the transactions of other jobs, whereas looking for a conflict locks nothing. A missing row is added with the revision 1.
+INSERT INTO {table} AS j (
+    id, stream, consumer_group, type, job_key, args, metadata, status, attempt, error, result, is_unique, cancel_requested, version,
+    event_partition, event_sequence, run_at, updated_at
+) VALUES ($1::text, '', '', '', '', '', '', 'cancelled', 0, '', '', FALSE, FALSE, 0, 0, 0, 0, 0)
+ON CONFLICT (id) DO UPDATE SET revision = $3::bigint, status = 'succeeded', unique_key = NULL, error = $4::text, attempts = $5::text,
+    result = COALESCE($6::text, j.result), is_result_encoded = CASE WHEN $6::text IS NULL THEN j.is_result_encoded ELSE $7::boolean END,
+    progress = COALESCE($8::text, j.progress), updated_at = $9::bigint
+WHERE j.revision = $2::bigint RETURNING j.revision
+
 -- name: swap_mysql
 -- Skips locked rows, and also the start of a job whose key a transaction has locked. The limit makes the server
 -- materialize the subquery, which it must do before it can update the same table.
