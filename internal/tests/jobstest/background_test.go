@@ -196,7 +196,7 @@ func TestJobThatOutlastsItsEventIsRemovedPromptly(t *testing.T) {
 
 func TestRemovalGetsPastTheMembersOfAFailedBatch(t *testing.T) {
 	inFakeTime(t, func(b *testbed) {
-		m := b.openMailer().openTenant("mail", "")
+		m := b.openMailer().openTenant("tenant", "")
 		succeedSlowly := func(context.Context, *rheo.Delivery, string) error {
 			time.Sleep(time.Millisecond) // or all jobs would finish at the same time
 			return nil
