@@ -200,14 +200,15 @@ func (c *Consumer) adaptHandlers() consumer.Handlers {
 	if companion := c.jobs.Companion; companion != nil {
 		work := asJobWork(c.handler)
 		one := func(ctx context.Context, l *lease.Lease) error {
-			recallHigherAttempts(l)
+			if limit, ok := c.higherAttempts.Load(l.Event.Type); ok {
+				l.SetPolicyAttempts(limit.(int))
+			}
 			return companion.Handle(ctx, deliveryOf(l), work)
 		}
 		return consumer.Handlers{One: one}
 	}
 	if c.batchHandler == nil {
 		one := func(ctx context.Context, l *lease.Lease) error {
-			recallHigherAttempts(l)
 			return leaveToPeers(ctx, c.handler(ctx, deliveryOf(l)), l)
 		}
 		return consumer.Handlers{One: one}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/consumer"
-	"github.com/rheo-go/rheo/internal/consumer/lease"
 	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/observe"
 	"github.com/rheo-go/rheo/store"
@@ -142,20 +141,14 @@ func (c *policyCall) applyLimits() {
 	}
 }
 
-// rememberHigherAttempts lets a later attempt have the policy's limit even if it fails in middleware, before it gets here.
+// rememberHigherAttempts lets a job's later attempt have the policy's limit even if it fails in middleware, before it gets here.
 func (c *policyCall) rememberHigherAttempts() {
-	if !c.settings.canRaiseAttempts {
+	if c.delivery.job == nil || c.settings.higherAttempts == nil {
 		return
 	}
-	if c.MaxAttempts < 0 || c.MaxAttempts > max(consumer.RunOf(c.delivery.held).MaxAttempts(), 0) {
+	ofGroup := consumer.RunOf(c.delivery.held).MaxAttempts()
+	if ofGroup > 0 && (c.MaxAttempts < 0 || c.MaxAttempts > ofGroup) {
 		c.settings.higherAttempts.Store(c.delivery.Type, c.MaxAttempts)
-	}
-}
-
-// recallHigherAttempts gives a lease the limit that its type's policy has had in this run, if that exceeds the group's.
-func recallHigherAttempts(l *lease.Lease) {
-	if limit, ok := settingsOfRun(consumer.RunOf(l)).higherAttempts.Load(l.Event.Type); ok {
-		l.SetPolicyAttempts(limit.(int))
 	}
 }
 
@@ -270,10 +263,10 @@ type runSettings struct {
 	handlerTimeout   time.Duration
 	stopping         <-chan struct{}
 	companion        storehook.Companion[Delivery]
+	higherAttempts   *sync.Map // see [Consumer]
 
-	isStrict       atomic.Bool // the group had StrictOrder when the run last read it
-	higherAttempts sync.Map    // by type name; see rememberHigherAttempts
-	warnings       sync.Map    // the type names and messages that have been logged
+	isStrict atomic.Bool // the group had StrictOrder when the run last read it
+	warnings sync.Map    // the type names and messages that have been logged
 }
 
 func settingsOfRun(r *consumer.Run) *runSettings { return r.Group.(consumedGroup).settings }

@@ -185,6 +185,9 @@ func findOverdue(ctx context.Context, members []*companion) error {
 			if states[c] != "" && states[c] == c.sweptState {
 				return nil
 			}
+			if states[c] != "" { // one page has all its jobs, so don't leave out those before a cursor
+				c.sweeps = newSweeps(sweptStatuses...)
+			}
 			c.sweptState = ""
 			concluded, err := c.advanceSweeps(ctx, sweepInterval, c.sweeps)
 			if concluded == 0 && err == nil {

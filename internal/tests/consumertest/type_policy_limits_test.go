@@ -42,25 +42,6 @@ func TestTypePolicyAboveTheLimitsApplies(t *testing.T) {
 	})
 }
 
-func TestFailingMiddlewareLeavesTheAttemptsOfAPolicy(t *testing.T) {
-	t.Parallel()
-	withConfig(t, 1, rheo.GroupConfig{MaxAttempts: 2}, func(b *testbed) {
-		var failures lastFailures
-		calls := newCalls()
-		next := withPolicy(rheo.Policy{MaxAttempts: 4, OnLastFailure: failures.note}, calls.of(failJob))
-		defer b.start(func(ctx context.Context, d *rheo.Delivery) error {
-			if d.Attempt == 2 || d.Attempt == 3 {
-				return errors.New("no tenant")
-			}
-			return next(ctx, d)
-		}, withoutBreaker).stop()
-		b.appendJobs(exportJob, "e1")
-		b.pass(time.Minute)
-		expectEqual(t, "calls", calls.events(), []string{"e1/1", "e1/4"})
-		b.expectGivenUp(&failures, "e1: disk full")
-	})
-}
-
 func TestRaisedLimitAppliesRightAfterADeadLetter(t *testing.T) {
 	t.Parallel()
 	withConfig(t, 1, rheo.GroupConfig{MaxAttempts: 1}, func(b *testbed) {

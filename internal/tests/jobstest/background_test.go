@@ -120,6 +120,29 @@ func TestJobThatAwaitsItsRetryIsCheckedOnlyAfterAChange(t *testing.T) {
 	})
 }
 
+func TestSweepReturnsToAJobBeforeItsCursor(t *testing.T) {
+	inFakeTime(t, func(b *testbed) {
+		m := b.openMailer()
+		failOnce := func(_ context.Context, d *rheo.Delivery, _ string) error {
+			switch {
+			case d.Key == "lost":
+				return rheo.RetryAfter(time.Hour, errBusy)
+			case d.Attempt == 1:
+				return rheo.RetryAfter(33*time.Second, errBusy)
+			}
+			return nil
+		}
+		lost := m.add(Export.New("lost", ""))
+		passTime(time.Millisecond)
+		m.addCopies(220, Export.New("", ""))
+		m.start(m.route(failOnce, succeed), &rheo.ConsumerOptions{IgnoreOutages: true})
+		passTime(36 * time.Second)
+		must(b.t, m.Stream().Group("workers").Seek(b.t.Context(), rheo.End))
+		passTime(20 * time.Second)
+		expect(b.t, m.job(lost).Status, jobs.Failed)
+	})
+}
+
 func TestLoopsServeExactlyTheRunningQueues(t *testing.T) {
 	inFakeTime(t, func(b *testbed) {
 		m := b.openMailer()
@@ -198,7 +221,7 @@ func TestRemovalGetsPastTheMembersOfAFailedBatch(t *testing.T) {
 	inFakeTime(t, func(b *testbed) {
 		m := b.openMailer().openTenant("tenant", "")
 		succeedSlowly := func(context.Context, *rheo.Delivery, string) error {
-			time.Sleep(time.Millisecond) // or all jobs would finish at the same time
+			takeTime(time.Millisecond) // or all jobs would finish at the same time
 			return nil
 		}
 		last, _ := m.addBatch(Import.New("", ""), slices.Repeat([]jobs.Request{{Event: Export.New("", "")}}, 850)...)
@@ -220,7 +243,7 @@ func TestDrainLooksPastOldFailedJobsOnlyIfItHasAReason(t *testing.T) {
 		logged, statements := b.openLogged()
 		m := logged.openTenant("mail", "")
 		rejectSlowly := func(ctx context.Context, d *rheo.Delivery, args string) error {
-			time.Sleep(time.Millisecond) // or all jobs would fail at the same time
+			takeTime(time.Millisecond) // or all jobs would fail at the same time
 			return reject(ctx, d, args)
 		}
 		countDrain := func() int {

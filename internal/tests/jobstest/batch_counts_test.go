@@ -85,7 +85,7 @@ func TestLastJobStartsSoonAfterOnLastFailure(t *testing.T) {
 	inFakeTime(t, func(b *testbed) {
 		m := b.openMailer()
 		notify := func(context.Context, *rheo.Delivery, error) error {
-			time.Sleep(5500 * time.Millisecond)
+			takeTime(5500 * time.Millisecond)
 			return nil
 		}
 		last, _ := m.addBatch(Import.New("", ""), jobs.Request{Event: Export.New("", "fail")}, jobs.Request{Event: Export.New("", "")})

@@ -66,6 +66,37 @@ func TestMiddlewareIsPartOfTheAttempt(t *testing.T) {
 	})
 }
 
+func TestFailingMiddlewareLeavesAJobTheHigherLimit(t *testing.T) {
+	for _, c := range []struct{ ofGroup, ofPolicy int }{{2, 6}, {-1, 2}} {
+		inFakeTime(t, func(b *testbed) {
+			m := b.openMailer()
+			group := m.configure("mail", &rheo.GroupConfig{MaxAttempts: c.ofGroup})
+			var lookUp middleware = func(ctx context.Context, d *rheo.Delivery, next rheo.Handler) error {
+				if d.Attempt == 2 || d.Attempt == 3 {
+					return errBusy
+				}
+				return next(ctx, d)
+			}
+			failOnce := func(_ context.Context, d *rheo.Delivery, _ string) error {
+				if d.Attempt == 1 {
+					return errBusy
+				}
+				return nil
+			}
+			handler := rheo.Route(Export.Handle(failOnce).With(rheo.Policy{MaxAttempts: c.ofPolicy}))
+			consumer := m.NewConsumer(lookUp.wrap(handler), &rheo.ConsumerOptions{IgnoreOutages: true})
+			id := m.add(Export.New("", ""))
+			for range 4 {
+				_, err := consumer.Drain(b.t.Context())
+				must(b.t, err)
+				_, err = group.RetryNow(b.t.Context())
+				must(b.t, err)
+			}
+			expect(b.t, m.summarize(id), "succeeded/4, 4 attempts")
+		})
+	}
+}
+
 func TestMiddlewareSeesRunningJobsAndNoCancelledOnes(t *testing.T) {
 	onAnyDatabase(t, func(b *testbed) {
 		b.cancel(b.insert(Export.New("cancelled", ""), 0))

@@ -87,6 +87,9 @@ func passTime(duration time.Duration) {
 	synctest.Wait()
 }
 
+// takeTime is like passTime, for a handler.
+func takeTime(duration time.Duration) { time.Sleep(duration) }
+
 func reject(context.Context, *rheo.Delivery, string) error { return rheo.Reject(errBusy) }
 
 func TestOpenCreatesWhatIsMissingAndChangesNothingElse(t *testing.T) {
