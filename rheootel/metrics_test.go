@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -66,11 +67,14 @@ func TestCounters(t *testing.T) {
 			"rheo.group=billing,rheo.outcome=reject,rheo.stream=orders":      1,
 			"rheo.group=billing,rheo.outcome=release,rheo.stream=orders":     1,
 		}
+		stored := maps.Clone(outcomes) // the failure of a last attempt is stored as a rejection
+		stored["rheo.group=billing,rheo.outcome=retry,rheo.stream=orders"] = 1
+		stored["rheo.group=billing,rheo.outcome=reject,rheo.stream=orders"] = 2
 		p.expect(map[string]map[string]float64{
 			"rheo.events.appended":      {inOrders: 4},
 			"rheo.events.duplicate":     {inOrders: 1},
 			"rheo.events.fetched":       {inBilling: 6},
-			"rheo.events.settled":       outcomes,
+			"rheo.events.settled":       stored,
 			"rheo.events.dead_lettered": {inBilling: 2},
 			"rheo.handler.panics":       {inBilling: 2},
 			"rheo.handler.duration":     outcomes,
