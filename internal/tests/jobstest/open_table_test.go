@@ -117,7 +117,7 @@ func TestOpenKnowsItsTableByAnyName(t *testing.T) {
 		}
 		must(b.t, open("work"))
 		must(b.t, open("public.work"))
-		expectError(b.t, open("events.work"), rheo.ErrConflict, `"public.work"`)
+		expectError(b.t, open("events.work"), rheo.ErrConflict, "has its jobs in the table public.work,")
 		expect(b.t, b.hasTable("events.work"), false)
 		b.exec("DROP TABLE work")
 		must(b.t, open("work"))
