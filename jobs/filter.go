@@ -51,7 +51,13 @@ func (a *Admin) selectJobs(ctx context.Context, filter *Filter, isForChange bool
 }
 
 func (a *Admin) listSources(ctx context.Context, filter *Filter) (sources []jobtable.Source, err error) {
-	streams, err := rheohook.Jobs.ReadStreams(a.client, ctx)
+	var names []string
+	for _, name := range filter.Streams {
+		names = append(names, listStreamNames(name)...)
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return !jobtable.IsText(name) }) // PostgreSQL can't look for those
+	slices.Sort(names)
+	streams, err := rheohook.Jobs.ReadStreams(a.client, ctx, slices.Compact(names)...)
 	if err != nil {
 		return nil, err
 	}
@@ -152,6 +158,24 @@ func (s *selection) keepMatching(ctx context.Context, rows []*jobtable.Row) (mat
 }
 
 func (s *selection) newRecord(r *jobtable.Row) Record { return newRecord(r, s.streams[r.Stream]) }
+
+// listFirst returns the first of the rows that listRows yields.
+func (s *selection) listFirst(ctx context.Context, limit int) (first []*jobtable.Row, err error) {
+	if limit == 0 {
+		return nil, nil
+	}
+	s.search.FirstPage = limit
+	for r, err := range s.listRows(ctx) {
+		if err != nil {
+			return nil, err
+		}
+		first = append(first, r)
+		if len(first) == limit {
+			break
+		}
+	}
+	return first, nil
+}
 
 func (s *selection) listRows(ctx context.Context) iter.Seq2[*jobtable.Row, error] {
 	return func(yield func(*jobtable.Row, error) bool) {

@@ -1,9 +1,9 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -62,10 +62,10 @@ func describeJob(r *jobtable.Row) Job {
 	return job
 }
 
-// Get returns a job. If there is none, the error is both [rheo.ErrNotFound] and [sql.ErrNoRows]. For the job's attempts,
-// use [Admin.Get].
+// Get returns one of the queue's jobs. If it has none with the ID, the error is both [rheo.ErrNotFound] and [sql.ErrNoRows].
+// For the job's attempts, or a job of any queue, use [Admin.Get].
 func (t *Table[X]) Get(ctx context.Context, id string) (Job, error) {
-	r, err := t.own.findRow(ctx, id, jobtable.Whole)
+	r, err := t.queue.findRow(ctx, id, jobtable.Whole)
 	if err == nil && r == nil {
 		err = newNotFoundError(id)
 	}
@@ -79,45 +79,55 @@ func newNotFoundError(id string) error {
 	return fmt.Errorf("%w: no job has the ID %.300q: %w", rheo.ErrNotFound, id, sql.ErrNoRows)
 }
 
-// findRow returns nil unless one of this store's streams has the job, or no stream has claimed it.
-func (c *class) findRow(ctx context.Context, id string, detail jobtable.Detail) (found *jobtable.Row, err error) {
-	rows, err := c.table.Find(ctx, detail, id)
+// findRow returns nil if no row has the ID, and ErrNotFound if only another queue's has. A row that no stream has claimed
+// counts as the queue's if it has its name.
+func (q *queue) findRow(ctx context.Context, id string, detail jobtable.Detail) (*jobtable.Row, error) {
+	own := q.byPriority[Normal]
+	rows, err := own.table.Find(ctx, detail, id)
 	r := rows[id]
-	if r == nil || r.StreamID == c.known.Load().ID || r.StreamID == "" {
-		return r, err
-	}
-	stream, err := c.client.Pool.FindStream(ctx, r.Stream)
-	switch {
-	case errors.Is(err, rheo.ErrNotFound):
-		return found, nil
-	case err != nil:
+	if r == nil {
 		return nil, err
-	case stream.ID == r.StreamID:
+	}
+	c := q.find(r.Stream)
+	hasGroup := r.Group == own.group.Name()
+	if hasGroup && c != nil && c.isDeclared && (r.StreamID == "" || r.StreamID == c.known.Load().ID) {
 		return r, nil
 	}
-	// Another store has taken the ID, so our job has a suffix.
-	search := jobtable.Search{Sources: []jobtable.Source{{Table: c.table, Stream: stream}}, IDs: []string{id, strings.TrimPrefix(id, r.Stream+"/")}, Detail: detail}
-	own, err := search.First(ctx, 1)
-	if len(own) > 0 {
-		found = own[0]
+	s, err := q.selectJobs(ctx, Filter{}) // this process may not know the job's priority
+	if err != nil {
+		return nil, err
 	}
-	return found, err
+	if stream := s.streams[r.Stream]; hasGroup && stream != nil && stream.ID == r.StreamID {
+		return r, nil
+	}
+	// If another group or store has taken the ID, our job has a suffix.
+	s.keepOwnersOf(id)
+	s.search.IDs = []string{id}
+	for name := range s.streams {
+		s.search.IDs = append(s.search.IDs, strings.TrimPrefix(id, name+"/"))
+	}
+	s.search.Detail = detail
+	found, err := s.listFirst(ctx, 1)
+	if len(found) == 0 {
+		return nil, cmp.Or(err, newNotFoundError(id))
+	}
+	return found[0], nil
 }
 
-// List returns up to limit jobs that have the status, those with the latest RunAt first. To select by anything else, use
-// [Admin.Query].
+// List returns up to limit of the queue's jobs that have the status, those with the latest RunAt first. To select by
+// anything else, use [Admin.Query].
 func (t *Table[X]) List(ctx context.Context, status Status, limit int) ([]Job, error) {
 	const action = "list jobs"
 	if !slices.Contains(jobtable.Statuses, string(status)) || limit < 0 {
 		return nil, fmt.Errorf("rheo: %s: %w: the status is %q and the limit is %d; the status must be one of %q, and the limit not negative",
 			action, rheo.ErrInvalid, status, limit, jobtable.Statuses)
 	}
-	sources, err := t.own.listSources(ctx)
+	s, err := t.queue.selectJobs(ctx, Filter{Statuses: []Status{status}})
 	if err != nil {
 		return nil, wrapError(action, err)
 	}
-	search := jobtable.Search{Sources: sources, Statuses: []string{string(status)}, Detail: jobtable.Whole}
-	rows, err := search.First(ctx, limit)
+	s.search.Detail = jobtable.Whole
+	rows, err := s.listFirst(ctx, limit)
 	if err != nil {
 		return nil, wrapError(action, err)
 	}

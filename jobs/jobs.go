@@ -42,7 +42,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -80,11 +79,10 @@ func (o *Options) tableName() string {
 	return cmp.Or(o.Table, defaultName)
 }
 
-// Table manages the jobs of one queue, which is a stream with a group. X is your transaction type. Create one with
-// [Open] or [New]. It is safe for concurrent use.
+// Table is one queue, with all its priorities. X is your transaction type. Create one with [Open] or [New]. It is safe
+// for concurrent use.
 //
-// Queues can share a SQL table. Get, List, Cancel, CancelKey and RemoveOld then cover the jobs of all of those
-// that are in the same store.
+// Its methods never reach the jobs of another queue, even if the two share a SQL table. To work across queues, use an [Admin].
 type Table[X any] struct {
 	own   *class // that of the normal priority
 	queue *queue
@@ -245,19 +243,6 @@ func (c *class) adoptGroup(ctx context.Context) error {
 
 // Stream returns the queue's stream, which has the jobs of normal priority.
 func (t *Table[X]) Stream() *rheo.Stream { return t.own.stream }
-
-// listSources returns the streams of this store that share the table.
-func (c *class) listSources(ctx context.Context) ([]jobtable.Source, error) {
-	streams, err := rheohook.Jobs.ReadStreams(c.stream.Client(), ctx)
-	var sources []jobtable.Source
-	for _, stream := range streams {
-		isInTable := func(other jobtable.Queue) bool { return other.Name == c.table.Name }
-		if stream.Name == c.stream.Name() || slices.ContainsFunc(stream.Queues, isInTable) {
-			sources = append(sources, jobtable.Source{Table: c.table, Stream: stream})
-		}
-	}
-	return sources, err
-}
 
 // warn logs each message at most once a minute, because an outage makes every job fail in the same way.
 func (c *class) warn(ctx context.Context, message string, err error) {

@@ -252,5 +252,13 @@ func (c *class) createLike(ctx context.Context, own *class) error {
 	if err := c.createGroup(ctx, &group.Config); err != nil {
 		return err
 	}
-	return c.client.Pool.RecordQueue(ctx, c.stream.Name(), c.asRecorded()) // createGroup ignores a refusal
+	if err := c.client.Pool.RecordQueue(ctx, c.stream.Name(), c.asRecorded()); err != nil { // createGroup ignores a refusal
+		return err
+	}
+	// A pause of the queue starts with its own group, so it either shows here or finds the new class.
+	group, err = own.group.Info(store.AllowPending(ctx))
+	if err != nil || group.Paused == "" {
+		return err
+	}
+	return c.group.Pause(ctx, group.Paused, group.PausedUntil)
 }

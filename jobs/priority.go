@@ -2,11 +2,13 @@ package jobs
 
 import (
 	"cmp"
+	"context"
 	"maps"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/internal/rheohook"
 )
 
 // Priority is how urgent a job is. A free worker takes the most urgent job that its process has fetched, so a backlog of
@@ -84,6 +86,32 @@ func (q *queue) find(stream string) *class {
 		}
 	}
 	return nil
+}
+
+// listSources returns the queue's streams, including those of the priorities that only other processes know. Each
+// records no group but the queue's.
+func (q *queue) listSources(ctx context.Context) (sources []jobtable.Source, err error) {
+	own := q.byPriority[Normal]
+	name := own.stream.Name()
+	streams, err := rheohook.Jobs.ReadStreams(own.stream.Client(), ctx, listStreamNames(name)...)
+	for _, stream := range streams {
+		if stream.Name == name || stream.ClassOf() == name && stream.HasQueue(own.table.Name, own.group.Name()) {
+			stream.Queues = []jobtable.Queue{{Name: own.table.Name, Group: own.group.Name(), ClassOf: stream.ClassOf()}}
+			sources = append(sources, jobtable.Source{Table: own.table, Stream: stream})
+		}
+	}
+	return sources, err
+}
+
+// selectJobs returns the queue's jobs that match a filter, whose Streams and Group must be empty.
+func (q *queue) selectJobs(ctx context.Context, filter Filter) (*selection, error) {
+	sources, err := q.listSources(ctx)
+	if err != nil {
+		return nil, err
+	}
+	own := q.byPriority[Normal]
+	filter.Group = own.group.Name()
+	return newSelection(own.stream.Client(), &filter, sources, false)
 }
 
 // choose returns the class for an event's priority, which it removes from the event.

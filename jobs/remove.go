@@ -10,32 +10,38 @@ import (
 	"github.com/rheo-go/rheo/internal/rheohook"
 )
 
-// RemoveOld deletes the jobs that finished at least age ago, and returns the number deleted. Call it regularly for a table
-// from [New], because the stream's retention doesn't touch the rows. It works in small steps, so running jobs don't have to wait.
+// RemoveOld deletes the queue's jobs that finished at least age ago, and returns the number deleted. Call it regularly on each
+// table from [New], because the stream's retention doesn't touch the rows. It works in small steps, so running jobs don't
+// have to wait.
 //
 // A cancelled or erased job stays until the table's consumer has skipped its event or noticed that it is gone, which
 // can take many short drains, and a member stays while its batch's last job is unfinished or has failed. Once a job's row
 // is gone, nothing says that it has finished, so a replay or redrive of its event runs it again. Choose an age above the
 // stream's MaxAge to rule out a replay.
 func (t *Table[X]) RemoveOld(ctx context.Context, age time.Duration) (int64, error) {
-	removed, err := t.own.removeOld(ctx, age)
+	removed, err := t.queue.removeOld(ctx, age)
 	return removed, wrapError("remove old jobs", err)
 }
 
-func (c *class) removeOld(ctx context.Context, age time.Duration) (removed int64, err error) {
+func (q *queue) removeOld(ctx context.Context, age time.Duration) (removed int64, err error) {
 	if age < 0 {
 		return 0, errkind.Invalidf("age", "is %v, must not be negative", age)
 	}
 	before := time.Now().Add(-age)
-	sources, err := c.listSources(ctx)
+	c := q.byPriority[Normal]
+	sources, err := q.listSources(ctx)
 	if err != nil {
 		return 0, err
 	}
 	if err := c.table.RemoveFreeKeys(ctx); err != nil {
 		return 0, err
 	}
+	choose := func(ctx context.Context, rows []*jobtable.Row) ([]*jobtable.Row, error) {
+		rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return r.Group != c.group.Name() })
+		return c.table.DropAwaited(ctx, rows)
+	}
 	for _, source := range sources {
-		n, err := c.table.RemoveOld(ctx, source.Stream.ID, before, c.table.DropAwaited)
+		n, err := c.table.RemoveOld(ctx, source.Stream.ID, before, choose)
 		removed += n
 		if err != nil {
 			return removed, err

@@ -68,24 +68,6 @@ func (s *Search) Pages(ctx context.Context) iter.Seq2[[]*Row, error] {
 	}
 }
 
-// First returns the first jobs of Pages.
-func (s Search) First(ctx context.Context, limit int) (first []*Row, err error) {
-	if limit == 0 {
-		return nil, nil
-	}
-	s.FirstPage = limit
-	for rows, err := range s.Pages(ctx) {
-		if err != nil {
-			return nil, err
-		}
-		first = append(first, rows...)
-		if len(first) >= limit {
-			return first[:limit], nil
-		}
-	}
-	return first, nil
-}
-
 func (s *Search) listRanges() (ranges []*indexRange) {
 	keys := []string{""}
 	if s.usesKeyIndex() {

@@ -43,3 +43,16 @@ UNION ALL SELECT s.id, (
 SELECT s.id, (
     SELECT updated_at FROM {table} {use finished} WHERE stream_id = s.id AND status = k.status AND {:is_removable} {:by_updated_at} LIMIT 1
 ) FROM {:surveyed}, (SELECT 'succeeded' AS status UNION ALL SELECT 'failed' UNION ALL SELECT 'cancelled') k
+
+-- name: of_group
+stream_id = s.id AND consumer_group = $2
+
+-- name: tally
+-- The statement of TallyAll, which also counts. $2 is the group, and $3 the present time.
+SELECT s.id,
+    (SELECT count(*) FROM {table} {use in_status} WHERE {:of_group} AND status = 'running' AND id <> ''),
+    (SELECT count(*) FROM {table} {use cancelled} WHERE {:of_group} AND cancel_requested = TRUE AND status = 'cancelled' AND run_at <= $3),
+    (SELECT count(*) FROM {table} {use cancelled} WHERE {:of_group} AND cancel_requested = TRUE AND status = 'cancelled' AND run_at > $3),
+    (SELECT run_at FROM {table} {use in_status} WHERE {:of_group} AND status = 'queued' AND id <> '' AND run_at <= $3 {:by_run_at} LIMIT 1),
+    (SELECT run_at FROM {table} {use in_status} WHERE {:of_group} AND status = 'retrying' AND id <> '' AND run_at <= $3 {:by_run_at} LIMIT 1)
+FROM {:surveyed}
