@@ -40,6 +40,7 @@ func init() {
 		FindEvents:     (*Stream).findJobEvents,
 		FindFates:      (*Group).findFates,
 		ListUnfinished: (*Group).listUnfinished,
+		PassOnLimits:   (*Stream).passOnLimits,
 		Reopen:         (*Group).reopenJobEvents,
 		WantAll:        func(g *Group) { g.rememberFilter(&Filter{}) },
 		LeaseOf:        func(d *Delivery) *lease.Lease { return d.held },

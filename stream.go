@@ -1,6 +1,7 @@
 package rheo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -74,6 +75,9 @@ type StreamInfo struct {
 	// RemovedLimits names the limits in Config that somebody has removed, such as "MaxAge". A program without a
 	// Revision cannot restore them.
 	RemovedLimits []string `json:"removed_limits,omitempty"`
+	// InheritedLimits names the limits that nobody has chosen for this stream. A job queue has them from jobs.Open, and its
+	// priorities from the queue. Any call of [Client.EnsureStream] that sets one replaces it, even with a lower one.
+	InheritedLimits []string `json:"inherited_limits,omitempty"`
 	// JobTables lists the tables in which package jobs keeps this stream's jobs. It is empty if the stream has none.
 	JobTables []JobTable `json:"job_tables,omitempty"`
 	// Events is the number of events in the stream.
@@ -116,14 +120,15 @@ func (s *Stream) ensureExists(ctx context.Context, config *StreamConfig) error {
 	}
 	s.client.partitions.Delete(s.name) // the stream may have been recreated
 	logger := s.client.logger.With(slog.String("stream", s.name))
+	role := cmp.Or(changes.FindRole(ctx), s.client.role)
 	result, err := configCall[StreamConfig]{
 		client:     s.client,
 		logger:     logger,
 		call:       func(ctx context.Context) error { return s.client.store.EnsureStream(ctx, s.name, c) },
 		read:       s.readConfig,
 		findLosses: findStreamLosses,
-	}.run(changes.WithRole(ctx, s.client.role))
-	if result == nil {
+	}.run(changes.WithRole(ctx, role))
+	if result == nil || role == changes.Parent {
 		return err
 	}
 	ignored := changes.ListWanted(result.After, c)

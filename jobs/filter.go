@@ -53,7 +53,7 @@ func (a *Admin) selectJobs(ctx context.Context, filter *Filter, isForChange bool
 func (a *Admin) listSources(ctx context.Context, filter *Filter) (sources []jobtable.Source, err error) {
 	var names []string
 	for _, name := range filter.Streams {
-		names = append(names, listStreamNames(name)...)
+		names = append(names, jobtable.ListStreamNames(name)...)
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return !jobtable.IsText(name) }) // PostgreSQL can't look for those
 	slices.Sort(names)

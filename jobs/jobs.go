@@ -62,6 +62,18 @@ type Options struct {
 	// Priorities lists the priorities besides [Normal] with which this process inserts jobs. It works only with [Open].
 	// Default: none.
 	Priorities []Priority
+	// MaxAge is how long succeeded and cancelled jobs are kept, or -1 to keep them forever. It covers each priority that
+	// hasn't been given a limit of its own, and works only with [Open]. Once somebody has chosen an age, a program can
+	// raise it, but to lower it you need "rheo stream set" or a [rheo.StreamConfig].Revision, so that an old process can't
+	// delete your jobs. Default: the queue's present age, which is seven days for a new one.
+	MaxAge time.Duration
+}
+
+func (o *Options) maxAge() time.Duration {
+	if o == nil {
+		return 0
+	}
+	return o.MaxAge
 }
 
 func (o *Options) listPriorities() []Priority {
@@ -130,6 +142,9 @@ func New[X any](ctx context.Context, group *rheo.Group, txs rheo.Transactor[X], 
 	}
 	if len(options.listPriorities()) > 0 {
 		return nil, wrapError(action, errkind.Invalidf("Options.Priorities", "works only with jobs.Open"))
+	}
+	if options.maxAge() != 0 {
+		return nil, wrapError(action, errkind.Invalidf("Options.MaxAge", "works only with jobs.Open"))
 	}
 	c, err := openClass(ctx, group, txs, options.tableName())
 	if err != nil {

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
@@ -17,22 +19,19 @@ import (
 	"github.com/rheo-go/rheo/store/settings"
 )
 
-const (
-	defaultGroup  = "workers"
-	defaultMaxAge = 7 * 24 * time.Hour
-)
+const defaultGroup = "workers"
 
 // Open returns the queue with the given name, and creates whatever it needs. Call it at startup in every process that
 // inserts or runs jobs; it is safe for many processes to do so at once. The transactor must be on the store's database,
 // which is PostgreSQL, MySQL, MariaDB or SQLite. Open needs a free connection, so don't call it inside a transaction.
 //
-// The queue is a stream with that name and a MaxAge of seven days, and an unordered group named "workers". Open changes no
+// The queue is a stream with that name, and an unordered group named "workers". Apart from [Options].MaxAge, Open changes no
 // setting of a stream or group that exists, and if the stream already has its jobs in another group, Open uses that one.
 // If the queue has its jobs in another table than the options name, Open returns [rheo.ErrConflict].
 //
 // Beyond what it does for a table from [New], [Table.Run] then does the following:
 //
-//   - It removes the jobs that finished longer ago than the stream's MaxAge. A job stays while its event is in the log or
+//   - It removes the jobs that finished longer ago than the queue's MaxAge. A job stays while its event is in the log or
 //     its batch's last job needs it, and a failed job stays until you discard its dead letter.
 //   - It runs the jobs of every priority that the queue has, even one that only another process has asked for.
 func Open[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X], name string, options *Options) (*Table[X], error) {
@@ -58,7 +57,7 @@ func open[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X
 	}
 	found, err := findQueue(ctx, described.Pool, name, table)
 	if err == nil && found.streams[name] == nil {
-		_, err = createStream(ctx, client, name, &rheo.StreamConfig{MaxAge: defaultMaxAge})
+		_, err = createStream(ctx, client, name, &rheo.StreamConfig{MaxAge: changes.DefaultQueueMaxAge})
 	}
 	if err != nil {
 		return nil, err
@@ -90,7 +89,33 @@ func open[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X
 	if err := t.queue.setUpClasses(ctx, found.streams); err != nil {
 		return nil, err
 	}
+	if err := t.queue.setRetention(ctx, found.streams, options.maxAge()); err != nil {
+		return nil, err
+	}
 	return t, nil
+}
+
+// setRetention sends no statement if all streams had the wanted age when Open read them.
+func (q *queue) setRetention(ctx context.Context, streams map[string]*jobtable.Stream, maxAge time.Duration) error {
+	own := q.byPriority[Normal].stream
+	stored := streams[own.Name()]
+	// The default age has to be chosen too, so that it no longer gives way.
+	if maxAge != 0 && (stored.MaxAge != max(maxAge, 0) || maxAge == changes.DefaultQueueMaxAge) {
+		_, err := own.Client().EnsureStream(ctx, own.Name(), &rheo.StreamConfig{MaxAge: maxAge})
+		return err
+	}
+	for _, c := range q.list() {
+		stream := cmp.Or(c.known.Load(), streams[c.stream.Name()])
+		if stream == nil || stream.MaxAge == stored.MaxAge {
+			continue
+		}
+		err := rheohook.Jobs.PassOnLimits(own, ctx)
+		if errors.Is(err, rheo.ErrRefused) { // as in refreshStream
+			return nil
+		}
+		return err
+	}
+	return nil
 }
 
 // foundQueue is what the store has of a queue.
@@ -103,7 +128,7 @@ type foundQueue struct {
 // findQueue refuses a table if the queue records only others, because its workers would never see what is inserted or
 // cancelled there.
 func findQueue(ctx context.Context, pool jobtable.Pool, name string, table *jobtable.Table) (found foundQueue, err error) {
-	names := listStreamNames(name)
+	names := jobtable.ListStreamNames(name)
 	found.streams, err = pool.FindStreams(ctx, names...)
 	if err != nil {
 		return found, err
@@ -131,14 +156,10 @@ func findQueue(ctx context.Context, pool jobtable.Pool, name string, table *jobt
 		rheo.ErrConflict, strings.Join(recorded, " or "), table.Name, found.group)
 }
 
-func listStreamNames(queue string) []string {
-	return []string{queue, jobtable.NameClass(queue, jobtable.High), jobtable.NameClass(queue, jobtable.Low)}
-}
-
 // setUpClasses creates what the declared classes lack. If that is nothing, it takes one statement.
 func (q *queue) setUpClasses(ctx context.Context, streams map[string]*jobtable.Stream) error {
 	own := q.byPriority[Normal]
-	groups, err := jobtable.ReadGroups(ctx, own.client.Pool, own.group.Name(), listStreamNames(own.stream.Name()))
+	groups, err := jobtable.ReadGroups(ctx, own.client.Pool, own.group.Name(), jobtable.ListStreamNames(own.stream.Name()))
 	if err != nil {
 		return err
 	}
@@ -174,14 +195,14 @@ func (c *class) isSetUp(stream *jobtable.Stream, groups []jobtable.GroupRow) boo
 	return err == nil && !info.HasDefaultOrdering
 }
 
-// createStream describes the stream, and applies config only if it has to create it.
+// createStream describes the stream, and applies config only if it has to create it. Its limits then count as inherited.
 func createStream(ctx context.Context, client *rheo.Client, name string, config *rheo.StreamConfig) (rheo.StreamInfo, error) {
 	stream := client.Stream(name)
 	info, err := stream.Info(store.AllowPending(ctx))
 	if !errors.Is(err, rheo.ErrNotFound) {
 		return info, err
 	}
-	if _, err := client.EnsureStream(ctx, name, config); err != nil {
+	if _, err := client.EnsureStream(changes.WithRole(ctx, changes.Parent), name, config); err != nil {
 		return info, err
 	}
 	return stream.Info(store.AllowPending(ctx))

@@ -16,7 +16,7 @@ import (
 //
 // The normal jobs of a queue "mail" are in the stream of that name, and the others in "mail:high" and "mail:low". Each of
 // these classes has its own group, so it has its own lag, dead letters, rate and other settings. A new class starts with a
-// copy of the queue's settings.
+// copy of the queue's settings, and keeps following its retention unless you give it its own.
 type Priority string
 
 // The priorities. List those that you use in [Options].Priorities.
@@ -93,7 +93,7 @@ func (q *queue) find(stream string) *class {
 func (q *queue) listSources(ctx context.Context) (sources []jobtable.Source, err error) {
 	own := q.byPriority[Normal]
 	name := own.stream.Name()
-	streams, err := rheohook.Jobs.ReadStreams(own.stream.Client(), ctx, listStreamNames(name)...)
+	streams, err := rheohook.Jobs.ReadStreams(own.stream.Client(), ctx, jobtable.ListStreamNames(name)...)
 	for _, stream := range streams {
 		if stream.Name == name || stream.ClassOf() == name && stream.HasQueue(own.table.Name, own.group.Name()) {
 			stream.Queues = []jobtable.Queue{{Name: own.table.Name, Group: own.group.Name(), ClassOf: stream.ClassOf()}}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -145,7 +146,11 @@ func (c *copier) open(ctx context.Context) (err error) {
 		return err
 	}
 	c.mayHaveWritten = true
-	if _, err := c.to.client.EnsureStream(ctx, c.to.name, &config); err != nil {
+	creating := ctx
+	if len(c.source.InheritedLimits) > 0 {
+		creating = changes.WithRole(ctx, changes.Parent)
+	}
+	if _, err := c.to.client.EnsureStream(creating, c.to.name, &config); err != nil {
 		return errors.Unwrap(err)
 	}
 	if err := c.loadJournal(ctx); err != nil {

@@ -8,3 +8,6 @@ const (
 	DefaultMinRetryDelay = time.Second
 	DefaultMaxRetryDelay = time.Hour
 )
+
+// DefaultQueueMaxAge is the MaxAge of a job queue for which nobody has chosen one.
+const DefaultQueueMaxAge = 7 * 24 * time.Hour

@@ -12,6 +12,10 @@ const (
 // filter that [IsProvisional], and is stored as Program.
 const Lifter = "lifter"
 
+// Parent is the role of a call that sets the limits that a stream inherits: the default of a job queue, or the queue's limits
+// for one of its priorities.
+const Parent = "parent"
+
 type roleKey struct{}
 
 // WithRole returns a context to pass to a store's EnsureStream or EnsureGroup. Only an operator may remove a type, or

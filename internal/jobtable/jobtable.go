@@ -136,8 +136,8 @@ type Stream struct {
 	Key        int64 // lets a statement check that the stream still exists
 	CreatedAt  int64 // in microseconds since 1970
 	Partitions int
-	MaxAge     time.Duration // unset by [Conn.FindStream]
-	First      []int64       // the log's first sequence number in each partition; unset like MaxAge
+	MaxAge     time.Duration
+	First      []int64 // the log's first sequence number in each partition; unset by [Conn.FindStream]
 	Queues     []Queue
 	// QueueID is set for the stream of a priority class, and is the ID of the queue's own stream. Only
 	// [Conn.FindStream] knows it.
@@ -167,6 +167,11 @@ const (
 
 // NameClass returns the name of the stream for one of a queue's priorities.
 func NameClass(queue, priority string) string { return queue + classSeparator + priority }
+
+// ListStreamNames returns the names that a queue's streams can have, its own first.
+func ListStreamNames(queue string) []string {
+	return []string{queue, NameClass(queue, High), NameClass(queue, Low)}
+}
 
 // Queue is a group whose jobs are in a table. It converts to rheo.JobTable.
 type Queue struct {

@@ -37,6 +37,8 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, Drai
 	ListUnfinished func(g *Group, ctx context.Context, f Filter, due *jobtable.DueTimes) iter.Seq2[Event, error]
 	// Reopen redelivers the events of jobs that are to run again.
 	Reopen func(g *Group, ctx context.Context, fates []jobtable.Fate) error
+	// PassOnLimits gives a queue's limits to the priorities that inherit them.
+	PassOnLimits func(s *Stream, ctx context.Context) error
 	// WantAll counts as a call of EnsureGroup without a filter, but doesn't contact the store.
 	WantAll func(g *Group)
 

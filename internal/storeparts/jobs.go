@@ -123,7 +123,7 @@ func (c *jobConn) readStreams(ctx context.Context, names ...string) (map[string]
 		}
 		streams[row.Name] = &jobtable.Stream{
 			Name: row.Name, ID: Identity(time.UnixMicro(row.CreatedAt), row.ID), Key: row.Key, CreatedAt: row.CreatedAt,
-			Partitions: cmp.Or(row.Partitions, config.Partitions), Queues: listQueues(&config),
+			Partitions: cmp.Or(row.Partitions, config.Partitions), MaxAge: config.MaxAge, Queues: listQueues(&config),
 		}
 	}
 	return streams, nil

@@ -8,22 +8,23 @@ import (
 // A program without a revision may be an old version, or may not know that an operator has raised a limit. Since a
 // lower limit deletes events for good, such a program only sets a first limit, raises one or removes one.
 
-// removedLimits records the limits that somebody has removed, which would otherwise look like limits that were never set.
-type removedLimits struct {
+// limitSet selects some of a stream's limits.
+type limitSet struct {
 	MaxAge         bool `json:"max_age,omitempty"`
 	MaxEvents      bool `json:"max_events,omitempty"`
 	AbandonedAfter bool `json:"abandoned_after,omitempty"`
 }
 
-// withoutShorterLimits leaves out the wanted limits that would shorten the stream's retention.
+// withoutShorterLimits leaves out the wanted limits that would shorten a retention that somebody has chosen.
 func (s Stream) withoutShorterLimits(wanted rheo.StreamConfig) rheo.StreamConfig {
-	if shortens(s.MaxAge, wanted.MaxAge, s.removed.MaxAge) {
+	inherited := s.inherited.orNone()
+	if !inherited.MaxAge && shortens(s.MaxAge, wanted.MaxAge, s.removed.MaxAge) {
 		wanted.MaxAge = 0
 	}
-	if shortens(s.MaxEvents, wanted.MaxEvents, s.removed.MaxEvents) {
+	if !inherited.MaxEvents && shortens(s.MaxEvents, wanted.MaxEvents, s.removed.MaxEvents) {
 		wanted.MaxEvents = 0
 	}
-	if shortens(s.AbandonedAfter, wanted.AbandonedAfter, s.removed.AbandonedAfter) {
+	if !inherited.AbandonedAfter && shortens(s.AbandonedAfter, wanted.AbandonedAfter, s.removed.AbandonedAfter) {
 		wanted.AbandonedAfter = 0
 	}
 	return wanted
@@ -34,17 +35,27 @@ func shortens[T ~int64](stored, wanted T, isRemoved bool) bool {
 }
 
 // removedAfter returns the record after a call that asked for wanted and resulted in the configuration next.
-func (s Stream) removedAfter(next, wanted *rheo.StreamConfig, caller string) removedLimits {
+func (s Stream) removedAfter(next, wanted *rheo.StreamConfig, caller string) limitSet {
 	// An operator can also rule out a limit that the stream lacks, which is how a copy keeps a removal.
 	byOperator := caller == changes.Operator
-	return removedLimits{
+	return limitSet{
 		MaxAge:         next.MaxAge == 0 && (s.removed.MaxAge || s.MaxAge > 0 || byOperator && wanted.MaxAge < 0),
 		MaxEvents:      next.MaxEvents == 0 && (s.removed.MaxEvents || s.MaxEvents > 0 || byOperator && wanted.MaxEvents < 0),
 		AbandonedAfter: next.AbandonedAfter == 0 && (s.removed.AbandonedAfter || s.AbandonedAfter > 0 || byOperator && wanted.AbandonedAfter < 0),
 	}
 }
 
-func (r removedLimits) listNames() (names []string) {
+func (r *limitSet) orNone() limitSet {
+	if r == nil {
+		return limitSet{}
+	}
+	return *r
+}
+
+func (r *limitSet) listNames() (names []string) {
+	if r == nil {
+		return nil
+	}
 	if r.MaxAge {
 		names = append(names, "MaxAge")
 	}

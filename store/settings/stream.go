@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/rheo-go/rheo"
@@ -16,7 +17,8 @@ type Stream struct {
 	rheo.StreamConfig
 	LastChange *rheo.ConfigChange `json:"last_change,omitempty"`
 
-	removed   removedLimits
+	removed   limitSet  // which would otherwise look like limits that were never set
+	inherited *limitSet // nil unless the stream belongs to a job queue
 	jobTables []rheo.JobTable
 	document  string
 }
@@ -27,7 +29,8 @@ type streamFields Stream
 // streamDocument is the stored form of a Stream. It adds the fields that are unexported because no store needs them.
 type streamDocument struct {
 	streamFields
-	Removed   removedLimits   `json:"removed_limits,omitzero"`
+	Removed   limitSet        `json:"removed_limits,omitzero"`
+	Inherited *limitSet       `json:"inherited_limits,omitempty"`
 	JobTables []rheo.JobTable `json:"job_tables,omitempty"`
 }
 
@@ -39,6 +42,7 @@ func DecodeStream(document string) (Stream, error) {
 	}
 	s := Stream(decoded.streamFields)
 	s.removed = decoded.Removed
+	s.inherited = decoded.Inherited
 	s.jobTables = decoded.JobTables
 	s.document = document
 	return s, nil
@@ -52,7 +56,11 @@ func NewStream(ctx context.Context, wanted rheo.StreamConfig) (Stream, error) {
 		return Stream{}, err
 	}
 	changes.FindTrace[rheo.StreamConfig](ctx).Report(changes.Result[rheo.StreamConfig]{IsNew: true, After: config})
-	return Stream{StreamConfig: config}.encode()
+	s := Stream{StreamConfig: config}
+	if changes.FindRole(ctx) == changes.Parent {
+		s.inherited = &limitSet{MaxAge: true, MaxEvents: true, AbandonedAfter: true}
+	}
+	return s.encode()
 }
 
 // Ensure returns the settings after EnsureStream. If nothing changes, the result has an identical document.
@@ -61,7 +69,11 @@ func (s Stream) Ensure(ctx context.Context, wanted rheo.StreamConfig) (Stream, e
 		return DecodeStream(rewrite(s.document))
 	}
 	caller := changes.FindRole(ctx)
-	if wanted.Revision == 0 && caller != changes.Operator {
+	stored := s
+	s.inherited = s.findInherited(&wanted, caller)
+	if caller == changes.Parent {
+		wanted = s.onlyInherited(wanted)
+	} else if wanted.Revision == 0 && caller != changes.Operator {
 		wanted = s.withoutShorterLimits(wanted)
 	}
 	config, err := storeconfig.MergeStreamConfig(&s.StreamConfig, wanted)
@@ -71,8 +83,9 @@ func (s Stream) Ensure(ctx context.Context, wanted rheo.StreamConfig) (Stream, e
 	trace := changes.FindTrace[rheo.StreamConfig](ctx)
 	trace.Report(changes.Result[rheo.StreamConfig]{Before: s.StreamConfig, After: config})
 	removed := s.removedAfter(&config, &wanted, caller)
-	if config == s.StreamConfig && removed == s.removed {
-		return s, nil
+	s.inherited = s.inheritedAfter(&wanted, caller)
+	if config == s.StreamConfig && removed == s.removed && reflect.DeepEqual(s.inherited, stored.inherited) {
+		return stored, nil
 	}
 	if config != s.StreamConfig {
 		s.LastChange = describeChange(trace, s.StreamConfig, config)
@@ -87,12 +100,15 @@ func (s Stream) AddJobTable(table rheo.JobTable) (Stream, error) {
 	if slices.ContainsFunc(s.jobTables, func(t rheo.JobTable) bool { return t.Name == table.Name && t.Group == table.Group }) {
 		return s, nil
 	}
+	if table.ClassOf != "" && s.inherited == nil && !s.isPriority() {
+		s.inherited = s.listUnset()
+	}
 	s.jobTables = append(slices.Clone(s.jobTables), table)
 	return s.encode()
 }
 
 func (s Stream) encode() (Stream, error) {
-	document, err := KeepUnknown(s.document, streamDocument{streamFields(s), s.removed, s.jobTables})
+	document, err := KeepUnknown(s.document, streamDocument{streamFields(s), s.removed, s.inherited, s.jobTables})
 	if err != nil {
 		return Stream{}, fmt.Errorf("%w: cannot encode the configuration of the stream: %w", rheo.ErrInvalid, err)
 	}
@@ -108,6 +124,7 @@ func (s Stream) Describe(info *rheo.StreamInfo) {
 	info.Config = s.StreamConfig
 	info.LastChange = cloneChange(s.LastChange)
 	info.RemovedLimits = s.removed.listNames()
+	info.InheritedLimits = s.inherited.listNames()
 	info.JobTables = slices.Clone(s.jobTables)
 }
 
