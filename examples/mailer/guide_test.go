@@ -20,7 +20,8 @@ import (
 	"github.com/rheo-go/rheo/store/sqlitestore/sqlitestoretest"
 )
 
-// This file has the remaining code of docs/guides/background-jobs.md, and that of docs/reference/jobs.md.
+// This file has the remaining code of docs/guides/background-jobs.md, that of docs/reference/jobs.md, and the
+// middleware of docs/reference/consumers.md.
 
 type Report struct {
 	Name  string
@@ -77,9 +78,9 @@ func (s *service) getJob(t *testing.T, id string) jobs.Job {
 }
 
 // listJobs returns the sorted types and keys of the jobs that have the status.
-func (s *service) listJobs(t *testing.T, status jobs.Status) string {
+func listJobs(t *testing.T, queue *jobs.Table[*sql.Tx], status jobs.Status) string {
 	t.Helper()
-	list, err := s.mail.List(t.Context(), status, 100)
+	list, err := queue.List(t.Context(), status, 100)
 	must(t, err)
 	var names []string
 	for _, job := range list {
@@ -126,12 +127,12 @@ func TestSignUp(t *testing.T) {
 	reminder := Reminder.Handle(sendReminder)
 
 	drain(t, s.mail, welcome, reminder)
-	expect(t, s.listJobs(t, jobs.Succeeded), "welcome alice")
-	expect(t, s.listJobs(t, jobs.Queued), "reminder alice")
+	expect(t, listJobs(t, s.mail, jobs.Succeeded), "welcome alice")
+	expect(t, listJobs(t, s.mail, jobs.Queued), "reminder alice")
 
 	rheotest.Advance(t, s.client, 73*time.Hour) // three days, even if the clocks go back
 	drain(t, s.mail, welcome, reminder)
-	expect(t, s.listJobs(t, jobs.Succeeded), "reminder alice, welcome alice")
+	expect(t, listJobs(t, s.mail, jobs.Succeeded), "reminder alice, welcome alice")
 }
 
 func TestInsertMany(t *testing.T) {
@@ -148,7 +149,7 @@ func TestInsertMany(t *testing.T) {
 
 	must(t, err)
 	expect(t, len(inserted), "2")
-	expect(t, s.listJobs(t, jobs.Queued), "newsletter alice, newsletter bob")
+	expect(t, listJobs(t, s.mail, jobs.Queued), "newsletter alice, newsletter bob")
 }
 
 func TestUniqueJobAndCancel(t *testing.T) {
@@ -166,7 +167,7 @@ func TestUniqueJobAndCancel(t *testing.T) {
 	expect(t, second, first)
 	expect(t, isNew, "false")
 
-	found, err := s.exports.CancelKey(ctx, "alice") // through the other queue
+	found, err := mail.CancelKey(ctx, "alice")
 	must(t, err)
 	expect(t, found, "true")
 	_, isNew = insert()
@@ -216,14 +217,11 @@ func TestExportPolicy(t *testing.T) {
 }
 
 func runWorkers(ctx context.Context, mail, exports *jobs.Table[*sql.Tx]) error {
-	sendMail := rheo.Route(
-		Welcome.Handle(sendWelcome),
-		Reminder.Handle(sendReminder).With(rheo.Policy{MaxAttempts: 50, Timeout: time.Minute}),
-	)
+	sendMail := rheo.Route(Welcome.Handle(sendWelcome), Reminder.Handle(sendReminder))
 	runExports := rheo.Route(Export.Handle(export).With(exportPolicy))
 	return rheo.RunAll(ctx,
-		mail.NewConsumer(logFailures(sendMail), &rheo.ConsumerOptions{Concurrency: 20}),
-		exports.NewConsumer(logFailures(runExports), &rheo.ConsumerOptions{Concurrency: 2}),
+		mail.NewConsumer(sendMail, &rheo.ConsumerOptions{Concurrency: 20}),
+		exports.NewConsumer(runExports, &rheo.ConsumerOptions{Concurrency: 2}),
 	)
 }
 
@@ -235,6 +233,11 @@ func logFailures(next rheo.Handler) rheo.Handler {
 		}
 		return err
 	}
+}
+
+func TestMiddlewareKeepsTheOutcome(t *testing.T) {
+	handler := logFailures(rheo.Route(Export.Handle(export)))
+	expect(t, rheotest.Handle(t, handler, Export.New("bob", Report{})).Err, "the report is empty")
 }
 
 func TestTwoQueues(t *testing.T) {
@@ -249,9 +252,12 @@ func TestTwoQueues(t *testing.T) {
 
 	runUntilCleanup(t, func(ctx context.Context) error { return runWorkers(ctx, s.mail, s.exports) })
 	await.Until(t, "each job has had an attempt", func() bool {
-		return s.listJobs(t, jobs.Succeeded) == "export alice, welcome alice" && s.listJobs(t, jobs.Retrying) == "export bob"
+		return listJobs(t, s.mail, jobs.Succeeded) == "welcome alice" &&
+			listJobs(t, s.exports, jobs.Succeeded) == "export alice" && listJobs(t, s.exports, jobs.Retrying) == "export bob"
 	})
-	expect(t, s.getJob(t, id).Progress, "200 of 200 pages")
+	job, err := s.exports.Get(ctx, id)
+	must(t, err)
+	expect(t, job.Progress, "200 of 200 pages")
 }
 
 func TestPeriodicJobRunsAtStart(t *testing.T) {
@@ -264,7 +270,7 @@ func TestPeriodicJobRunsAtStart(t *testing.T) {
 	sendDigest := func(context.Context, *rheo.Delivery, struct{}) error { return nil }
 	consumer := mail.NewConsumer(rheo.Route(Digest.Handle(sendDigest)), nil)
 	runUntilCleanup(t, func(ctx context.Context) error { return rheo.RunAll(ctx, consumer) })
-	await.Until(t, "the digest has run", func() bool { return s.listJobs(t, jobs.Succeeded) != "" })
+	await.Until(t, "the digest has run", func() bool { return listJobs(t, s.mail, jobs.Succeeded) != "" })
 }
 
 func TestPriorities(t *testing.T) {
