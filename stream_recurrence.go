@@ -3,6 +3,8 @@ package rheo
 import (
 	"cmp"
 	"time"
+
+	"github.com/rheo-go/rheo/internal/timing"
 )
 
 // This file computes the times for Stream.Repeat. All processes must get exactly the same times, because each event's
@@ -25,7 +27,7 @@ type interval time.Duration
 
 // Next implements [Recurrence].
 func (i interval) Next(t time.Time) time.Time {
-	return t.Truncate(time.Duration(i)).Add(time.Duration(i))
+	return timing.NextMultiple(t, time.Duration(i))
 }
 
 // Daily returns a schedule that fires at the given time of day in zone. It fires exactly once per day, even when
