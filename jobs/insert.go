@@ -15,7 +15,7 @@ const (
 	insertManyAction = "insert jobs"
 )
 
-// Insert adds a job that runs after delay, and returns its ID. If the event is [Unique] and its twin is unfinished,
+// Insert adds a job that runs after delay, and returns its ID. If the event is [Unique] or [UniquePer] and has a twin,
 // Insert adds nothing, and returns the twin's ID with isNew set to false.
 //
 // Insert chooses the ID, and returns [rheo.ErrInvalid] for an event that has one. To run a job once for each ID, append

@@ -16,11 +16,11 @@ import (
 // An occurrence of a unique periodic job has no row while it waits, so the key alone can't keep a backlog from running
 // one occurrence after the other. When one is delivered, we therefore work out what would have happened if each had
 // asked for the key as it fell due. It is a duplicate if it fell due before the key's last holder finished, or if an
-// earlier occurrence has been waiting since then.
+// earlier occurrence has been waiting since then. A job with a period needs none of this, because a success keeps its key.
 
 // findEarlierTwin returns the job of which the delivery's is a duplicate by that rule, or "". The row must have its key.
 func (r *run) findEarlierTwin(ctx context.Context, row *jobtable.Row) (twin string, err error) {
-	if !jobtable.IsRepeated(r.event) {
+	if !jobtable.IsRepeated(r.event) || row.HasPeriod() {
 		return "", nil
 	}
 	// Without the lock, each of the workers that get a backlog at once would search the log.

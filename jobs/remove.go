@@ -15,9 +15,9 @@ import (
 // have to wait.
 //
 // A cancelled or erased job stays until the table's consumer has skipped its event or noticed that it is gone, which
-// can take many short drains, and a member stays while its batch's last job is unfinished or has failed. Once a job's row
-// is gone, nothing says that it has finished, so a replay or redrive of its event runs it again. Choose an age above the
-// stream's MaxAge to rule out a replay.
+// can take many short drains, and a member stays while its batch's last job is unfinished or has failed. A job from
+// [UniquePer] that has succeeded stays until its period ends. Once a job's row is gone, nothing says that it has finished, so
+// a replay or redrive of its event runs it again. Choose an age above the stream's MaxAge to rule out a replay.
 func (t *Table[X]) RemoveOld(ctx context.Context, age time.Duration) (int64, error) {
 	removed, err := t.queue.removeOld(ctx, age)
 	return removed, wrapError("remove old jobs", err)

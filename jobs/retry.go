@@ -16,7 +16,7 @@ import (
 
 const (
 	changedMeanwhile = "they had changed in the meantime"
-	twinIsUnfinished = "an unfinished unique job has their key"
+	twinHasKey       = "another unique job has their key"
 )
 
 func (p *Plan) retryRows(ctx context.Context, planned []*jobtable.Row, outcome *Outcome) error {
@@ -85,7 +85,7 @@ func (p *Plan) retryInGroup(ctx context.Context, group *rheo.Group, rows []*jobt
 		return err
 	}
 	outcome.Changed += len(edited)
-	outcome.skip(twinIsUnfinished, twins)
+	outcome.skip(twinHasKey, twins)
 	outcome.skip(changedMeanwhile, len(withEvents)-len(edited)-twins)
 	return nil
 }
@@ -123,7 +123,7 @@ func (p *Plan) publishAgain(ctx context.Context, stream *rheo.Stream, old *jobta
 	case err != nil:
 		return err
 	case twin != "":
-		outcome.skip(twinIsUnfinished, 1)
+		outcome.skip(twinHasKey, 1)
 	case !isSwapped:
 		outcome.skip(changedMeanwhile, 1)
 	default:

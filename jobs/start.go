@@ -72,6 +72,9 @@ func (r *run) startRow(ctx context.Context) (row *jobtable.Row, err error) {
 // startInserted returns nil unless it is known to have started the job.
 func (r *run) startInserted(ctx context.Context, id string) (started *jobtable.Row, err error) {
 	inserted := r.table.NewRow(r.owner, r.group.Name(), id, r.event, time.Time{})
+	if inserted.HasPeriod() { // its key depends on its due time, which only the row knows
+		return nil, nil
+	}
 	isTwinStopping, err := r.table.HasStoppingTwin(ctx, inserted)
 	if err != nil || isTwinStopping {
 		return nil, err
@@ -201,17 +204,23 @@ func (r *run) takeKey(ctx context.Context, old *jobtable.Row) (_ *jobtable.Row, 
 	case twin != "" && (isRestored(old) || r.isStrict()): // in strict order, a rejected event would block its twin forever
 		return nil, r.skipJob(ctx, old, jobtable.DescribeTwin(twin))
 	case twin != "":
-		return nil, &twinError{twin}
+		return nil, &twinError{id: twin, hasPeriod: old.HasPeriod()}
 	case !isSwapped:
 		return nil, errTakenOver
 	}
 	return &row, nil
 }
 
-// twinError keeps a redriven job from running beside a newer one.
-type twinError struct{ id string }
+// twinError keeps a redriven job from running beside a newer one, or in the same period.
+type twinError struct {
+	id        string
+	hasPeriod bool
+}
 
 func (e *twinError) Error() string {
+	if e.hasPeriod {
+		return jobtable.DescribeTwin(e.id) + " and period; retry this one if that job fails or is cancelled"
+	}
 	return jobtable.DescribeTwin(e.id) + "; redrive this one after it has finished"
 }
 

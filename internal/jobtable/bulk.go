@@ -71,7 +71,7 @@ func EditAll(ctx context.Context, rows []*Row, edit Edit) (count int, err error)
 }
 
 // RequeueAll applies an edit that makes finished jobs wait again. It leaves a job that has changed since it was read, and
-// a unique one whose twin is unfinished, and returns the number of the latter as well.
+// a unique one whose twin has its key, and returns the number of the latter as well.
 func RequeueAll(ctx context.Context, rows []*Row, edit Edit) (edited []*Row, twins int, err error) {
 	ordinary := slices.DeleteFunc(slices.Clone(rows), func(r *Row) bool { return r.IsUnique })
 	edited, _, err = TryEdits(ctx, ordinary, edit)
@@ -102,6 +102,11 @@ func ConcludeAll(ctx context.Context, rows []*Row, fates []Fate) (int, error) {
 		byID[r.ID] = &fates[i]
 	}
 	edited, missed, err := TryEdits(ctx, rows, func(r *Row) bool { return r.Conclude(byID[r.ID]) })
+	for _, r := range edited {
+		if err == nil && r.lacksPeriodKey() {
+			_, _, err = r.Table.EditLocked(ctx, r.StreamID, r.ID, (*Row).regainKey)
+		}
+	}
 	return len(edited) + len(missed), err
 }
 

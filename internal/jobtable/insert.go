@@ -136,7 +136,7 @@ func encodeRows(rows []*Row) string {
 	for i, r := range rows {
 		values[i] = []string{
 			r.ID, r.StreamID, r.Stream, r.Group, r.Type, r.Key, r.eventID, r.Args, r.Metadata, r.Status, r.UniqueKey,
-			strconv.FormatInt(r.eventTime, 10), strconv.FormatInt(r.RunAt, 10), r.queueID, r.BatchID,
+			strconv.FormatInt(r.eventTime, 10), strconv.FormatInt(r.RunAt, 10), r.queueID, r.BatchID, r.savedKey,
 		}
 	}
 	return encodeList(values)

@@ -126,7 +126,7 @@ func (t *Table) FindLastHolder(ctx context.Context, r *Row) (id string, until in
 }
 
 func (r *Row) heldKeyUntil() (until int64) {
-	if r.UniqueKey != "" {
+	if r.UniqueKey != "" && !r.IsFinished() { // an earlier version of the periodic job may have had a period
 		return math.MaxInt64
 	}
 	if r.Status != Cancelled {

@@ -45,7 +45,8 @@ func (r *Removal) IsUnderWay() bool { return r.from != math.MinInt64 }
 type Choose func(ctx context.Context, rows []*Row) ([]*Row, error)
 
 // RemovePage deletes the next of a stream's jobs that had finished by the given time, unless their events have yet to be
-// skipped or choose leaves them out. It returns the cursors that haven't reached the end of their round.
+// skipped, they hold the key of a period that has yet to end, or choose leaves them out. It returns the cursors that haven't
+// reached the end of their round.
 func (t *Table) RemovePage(
 	ctx context.Context, streamID string, before time.Time, removals []*Removal, choose Choose,
 ) (removed int64, unfinished []*Removal, err error) {
@@ -81,14 +82,19 @@ func (t *Table) RemovePage(
 }
 
 func (t *Table) removeChosen(ctx context.Context, rows []*Row, before time.Time, choose Choose) (removed int64, err error) {
-	rows, err = choose(ctx, rows)
+	rows, err = choose(ctx, slices.DeleteFunc(rows, (*Row).holdsOpenPeriod))
 	if err != nil {
 		return 0, err
 	}
 	if err := t.removeKeys(ctx, listKeys(rows)); err != nil { // first, so that no key names a missing job
 		return 0, err
 	}
-	return t.execList(ctx, "remove_old", listIDs(rows), before.UnixMicro())
+	removed, err = t.execList(ctx, "remove_old", listIDs(rows), before.UnixMicro())
+	if err != nil {
+		return removed, err
+	}
+	holders := slices.DeleteFunc(rows, func(r *Row) bool { return r.UniqueKey == "" })
+	return removed, t.removeKeys(ctx, listKeys(holders)) // a period's key is free only once its job is gone
 }
 
 // RemoveOld calls RemovePage for one whole round.

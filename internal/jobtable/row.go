@@ -37,7 +37,7 @@ var (
 	Statuses           = []string{Waiting, Queued, Running, Retrying, Succeeded, Failed, Cancelled}
 )
 
-// UniqueEntry is the metadata entry of a unique job's event. It is stored, so it can't change.
+// UniqueEntry is the metadata entry of a unique job's event, and holds "true" or a period. It is stored, so it can't change.
 const UniqueEntry = "rheo_unique"
 
 // Row is a job. Its times are in microseconds since 1970.
@@ -66,8 +66,10 @@ type Row struct {
 	IsErased          bool
 	RunAt, UpdatedAt  int64
 
-	UniqueKey   string // set while the job keeps out its twins
-	stoppingKey string // the former UniqueKey of a running job that is being cancelled
+	UniqueKey string // set while the job keeps out its twins
+	// savedKey is the former UniqueKey of a running job that is being cancelled, or a copy of a period's key (period.go).
+	// Its column is stopping_key.
+	savedKey string
 
 	// Version identifies the job's latest run. Only a start and a request to run the job again change it.
 	Version int64
@@ -97,7 +99,7 @@ func (r *Row) scan(rows Rows, detail Detail) error {
 	var isEncoded bool
 	targets := []any{
 		&r.ID, &r.StreamID, &r.Stream, &r.Group, &r.Type, &r.Key, &r.eventID, &r.Status, &r.Attempt, &r.Error, &r.attempts, &r.IsUnique,
-		&r.IsCancelRequested, &r.IsErased, &r.UniqueKey, &r.stoppingKey, &r.Version, &r.revision, &r.Partition, &r.Sequence,
+		&r.IsCancelRequested, &r.IsErased, &r.UniqueKey, &r.savedKey, &r.Version, &r.revision, &r.Partition, &r.Sequence,
 		&r.eventTime, &r.RunAt, &r.UpdatedAt, &r.queueID, &r.BatchID,
 	}
 	if detail >= WithArgs {
@@ -130,6 +132,9 @@ func (t *Table) NewRow(stream *Stream, group, id string, e *match.Event, runAt t
 		r.eventID = e.ID
 	}
 	r.Metadata = encodeMetadata(e.Metadata)
+	if period, _ := ParsePeriod(e.Metadata); period > 0 {
+		r.savedKey = r.newPeriodKey(period)
+	}
 	r.UniqueKey = r.wantedKey()
 	return r
 }
@@ -147,7 +152,7 @@ func (r *Row) listNewValues() []any {
 	return []any{
 		r.ID, r.StreamID, r.Stream, r.Group, r.Type, Private(r.Key), r.eventID, Private(r.Args), Private(r.Metadata), r.Status, r.Attempt,
 		Private(r.Error), r.attemptsValue(), r.IsUnique, nullIfEmpty(r.UniqueKey), r.IsCancelRequested, r.Version, r.revision, r.Partition,
-		r.Sequence, r.eventTime, r.RunAt, r.UpdatedAt, r.queueID, r.BatchID, r.streamKey,
+		r.Sequence, r.eventTime, r.RunAt, r.UpdatedAt, r.queueID, r.BatchID, r.savedKey, r.streamKey,
 	}
 }
 
@@ -169,17 +174,25 @@ func (r *Row) IsUnpublished() bool { return r.BatchID == r.ID }
 // IsMember reports whether the job is one of those for which the last job of a batch waits.
 func (r *Row) IsMember() bool { return r.BatchID != "" && r.BatchID != r.ID }
 
-// wantedKey returns the UniqueKey that the job has while it is unfinished, which is the same in all of a queue's classes.
-// It is stored, so it can't change.
+// wantedKey returns the UniqueKey that the job has while it is unfinished.
 func (r *Row) wantedKey() string {
-	if !r.IsUnique {
+	switch {
+	case !r.IsUnique:
 		return ""
+	case r.HasPeriod():
+		return r.savedKey
 	}
+	return r.newKey()
+}
+
+// newKey returns a unique key that is the same in all of a queue's classes. It is stored, so it can't change.
+func (r *Row) newKey(extra ...string) string {
 	queue := r.Stream
 	if r.queueID != "" {
 		queue = queue[:strings.LastIndex(queue, classSeparator)]
 	}
-	sum := sha256.Sum256([]byte(strings.Join([]string{queue, r.Group, r.Type, r.Key}, "\x00")))
+	parts := append([]string{queue, r.Group, r.Type, r.Key}, extra...)
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
 	return hex.EncodeToString(sum[:16]) + cmp.Or(r.queueID, r.StreamID)
 }
 

@@ -12,7 +12,7 @@ import (
 // These are all the ways in which a row changes. They do no I/O, and those that return a bool report whether there was
 // anything to change. Together they keep three invariants:
 //
-//   - Only an unfinished job that isn't being cancelled has its UniqueKey.
+//   - A job has its UniqueKey only while it is unfinished and isn't being cancelled, or if it has a period and has succeeded.
 //   - An erased row never gets a key, an error or a result again.
 //   - Only the latest run can end a job, and after somebody else's verdict only with a success.
 
@@ -86,6 +86,7 @@ func (r *Row) End(o *Outcome) bool {
 	r.Status = status
 	if r.IsFinished() {
 		r.finish(status)
+		r.regainKey()
 	} else if o.BeforeStart != nil {
 		r.undoStart(o.BeforeStart)
 	}
@@ -106,8 +107,12 @@ func (r *Row) undoStart(before *Row) {
 func (r *Row) finish(status string) {
 	r.Status = status
 	r.IsCancelRequested = false
-	r.UniqueKey = ""
-	r.stoppingKey = ""
+	if r.IsErased || !r.HasPeriod() {
+		r.savedKey = ""
+	}
+	if status != Succeeded || !r.HasPeriod() {
+		r.UniqueKey = ""
+	}
 }
 
 // Cancel ends a job that isn't running, and asks a running one to stop. Either gives up its key at once, so that the job can be
@@ -123,7 +128,7 @@ func (r *Row) Cancel() bool {
 	if r.Status != Running {
 		r.Status = Cancelled
 	} else if !r.IsCancelRequested {
-		r.stoppingKey = r.UniqueKey
+		r.savedKey = r.UniqueKey
 	}
 	r.UniqueKey = ""
 	r.IsCancelRequested = true
@@ -146,6 +151,10 @@ func (r *Row) Erase() bool {
 	}
 	r.Cancel()
 	r.IsErased = true
+	r.UniqueKey = ""
+	if r.Status != Running { // otherwise a twin has to wait for the handler
+		r.savedKey = ""
+	}
 	r.Key = ""
 	r.Args = ""
 	r.Metadata = ""

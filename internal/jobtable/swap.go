@@ -90,7 +90,7 @@ func (w *Write) addValues(to valueSink) {
 	} else {
 		to.addNull()
 	}
-	to.addText(r.stoppingKey)
+	to.addText(r.savedKey)
 	to.addFlag(r.IsCancelRequested)
 	to.addFlag(r.IsErased)
 	to.addNumber(int64(r.Partition))
@@ -310,7 +310,8 @@ func (t *Table) CompleteInTx(ctx context.Context, tx Tx, old, row *Row) (isSwapp
 	newWrite(old, row)
 	result, isEncoded := encodeResult(row.Result)
 	var revisions []int64
-	statement := t.newStatement("complete", row.ID, old.revision, row.revision, row.Error, row.attempts, result, isEncoded, row.Progress, row.UpdatedAt)
+	statement := t.newStatement("complete", row.ID, old.revision, row.revision, row.Error, row.attempts, result, isEncoded, row.Progress,
+		row.UpdatedAt, nullIfEmpty(row.UniqueKey))
 	if err := t.run(ctx, tx, Writing, readInto(statement, &revisions, scanValue[int64])); err != nil || len(revisions) == 0 {
 		return false, err
 	}
@@ -347,11 +348,28 @@ func (t *Table) EditInTx(ctx context.Context, tx Tx, streamID, id string, edit E
 	if !edit(&edited) {
 		return rows[0], false, nil
 	}
-	isSwapped, _, err := t.SwapInTx(ctx, tx, rows[0], &edited)
+	isSwapped, err := t.swapWithKeyIfFree(ctx, tx, rows[0], &edited)
 	if err == nil && !isSwapped { // although we hold the lock
 		err = errTxEnded
 	}
 	return &edited, err == nil, err
+}
+
+// swapWithKeyIfFree is like SwapInTx, but saves the row without the key that it asks for if a twin has that.
+func (t *Table) swapWithKeyIfFree(ctx context.Context, tx Tx, old, row *Row) (isSwapped bool, err error) {
+	if takesKey(old, row) {
+		var twin string
+		err = t.WithSavepoint(ctx, tx, func() (err error) {
+			isSwapped, twin, err = t.SwapInTx(ctx, tx, old, row)
+			return err
+		})
+		if twin == "" && !isKeyTaken(err) && !t.IsSerializationFailure(err) {
+			return isSwapped, err
+		}
+		row.UniqueKey = ""
+	}
+	isSwapped, _, err = t.SwapInTx(ctx, tx, old, row)
+	return isSwapped, err
 }
 
 // WithSavepoint undoes what work has done if it fails, so that the user's transaction stays usable. Only PostgreSQL

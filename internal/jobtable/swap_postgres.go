@@ -6,7 +6,7 @@ package jobtable
 // choosePostgresSwap returns the shortest statement that can make the write.
 func (w *Write) choosePostgresSwap() string {
 	old, r := w.old, w.row
-	keepsKeys := r.UniqueKey == old.UniqueKey && r.stoppingKey == old.stoppingKey
+	keepsKeys := r.UniqueKey == old.UniqueKey && r.savedKey == old.savedKey
 	keepsRequests := r.IsCancelRequested == old.IsCancelRequested && !r.IsErased && r.RunAt == old.RunAt
 	keepsOutput := r.Error == old.Error && r.Result == nil && r.Progress == nil
 	keepsRun := r.Version == old.Version && r.Attempt == old.Attempt

@@ -47,7 +47,7 @@ func TestShortStatementsLoseNoChange(t *testing.T) {
 		{apply: func(r *Row) { r.Result = &text }},
 		{apply: func(r *Row) { r.Progress = &text }},
 		{apply: func(r *Row) { r.UniqueKey = text }},
-		{apply: func(r *Row) { r.stoppingKey = text }},
+		{apply: func(r *Row) { r.savedKey = text }},
 		{apply: func(r *Row) { r.IsCancelRequested = true }},
 		{apply: func(r *Row) { r.IsErased = true }},
 		{apply: func(r *Row) { r.RunAt++ }},

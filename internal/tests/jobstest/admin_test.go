@@ -195,7 +195,7 @@ func TestRetryLeavesAJobWhoseTwinIsUnfinished(t *testing.T) {
 		id := b.insertNew("alice")
 		b.drain(succeed)
 		b.insert(unique("alice"), time.Hour)
-		expect(b.t, b.retry(withIDs(id)), "0 of 1, map[an unfinished unique job has their key:1]")
+		expect(b.t, b.retry(withIDs(id)), "0 of 1, map[another unique job has their key:1]")
 		expect(b.t, b.describe(id), "succeeded/1")
 	})
 }

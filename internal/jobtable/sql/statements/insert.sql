@@ -14,7 +14,7 @@ WITH given AS MATERIALIZED (SELECT value AS v FROM json_each($1)) SELECT {:new_v
 -- A value for each of the columns in write.sql. Those that are the same for every new job aren't sent.
 v->>0, v->>1, v->>2, v->>3, v->>4, v->>5, v->>6, v->>7, v->>8, v->>9, 0, '', '', '',
 v->>10 <> '', NULLIF(v->>10, ''), FALSE, 0, 0, 0, 0, CAST(v->>11 AS bigint), CAST(v->>12 AS bigint), CAST($2 AS bigint),
-v->>13, v->>14
+v->>13, v->>14, v->>15
 
 -- name: add_all
 INSERT INTO {table} ({:columns}) {:new_rows}

@@ -5,22 +5,22 @@
 -- The columns of Row.listNewValues.
 id, stream_id, stream, consumer_group, type, job_key, event_id, args, metadata, status, attempt, error, attempts, result,
 is_unique, unique_key, cancel_requested, version, revision, event_partition, event_sequence, event_time, run_at, updated_at,
-queue_id, batch_id
+queue_id, batch_id, stopping_key
 
 -- name: new_row
-SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, '', $14, $15, $16, $17, $18, $19, $20, $21, $22, $23, $24, $25
+SELECT $1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, '', $14, $15, $16, $17, $18, $19, $20, $21, $22, $23, $24, $25, $26
 
 -- name: new_row_postgres
 SELECT $1::text, $2::text, $3::text, $4::text, $5::text, $6::text, $7::text, $8::text, $9::text, $10::text, $11::integer, $12::text,
     $13::text, '', $14::boolean, $15::text, $16::boolean, $17::bigint, $18::bigint, $19::integer, $20::bigint, $21::bigint,
-    $22::bigint, $23::bigint, $24::text, $25::text
+    $22::bigint, $23::bigint, $24::text, $25::text, $26::text
 
 -- name: has_stream_postgres
 -- Whether the stream of a new row still exists, given its Stream.Key.
-EXISTS (SELECT FROM {streams} WHERE name = $3::text AND id = $26::bigint)
+EXISTS (SELECT FROM {streams} WHERE name = $3::text AND id = $27::bigint)
 
 -- name: has_stream_sqlite
-EXISTS (SELECT 1 FROM {streams} WHERE name = $3 AND created_at = $26)
+EXISTS (SELECT 1 FROM {streams} WHERE name = $3 AND created_at = $27)
 
 -- name: add
 INSERT INTO {table} ({:columns}) {:new_row} WHERE {:has_stream} ON CONFLICT DO NOTHING
@@ -31,7 +31,7 @@ INSERT INTO {table} ({:columns}) {:new_row} WHERE {:has_stream} ON CONFLICT DO N
 INSERT IGNORE INTO {table} ({:columns}) VALUES {rows}
 
 -- name: add_row_mysql
-($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, '', $14, $15, $16, $17, $18, $19, $20, $21, $22, $23, $24, $25)
+($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, '', $14, $15, $16, $17, $18, $19, $20, $21, $22, $23, $24, $25, $26)
 
 -- name: swap_row
 -- The columns of Write.listValues.
@@ -138,7 +138,7 @@ INSERT INTO {table} AS j (
     id, stream, consumer_group, type, job_key, args, metadata, status, attempt, error, result, is_unique, cancel_requested, version,
     event_partition, event_sequence, run_at, updated_at
 ) VALUES ($1::text, '', '', '', '', '', '', 'cancelled', 0, '', '', FALSE, FALSE, 0, 0, 0, 0, 0)
-ON CONFLICT (id) DO UPDATE SET revision = $3::bigint, status = 'succeeded', unique_key = NULL, error = $4::text, attempts = $5::text,
+ON CONFLICT (id) DO UPDATE SET revision = $3::bigint, status = 'succeeded', unique_key = $10::text, error = $4::text, attempts = $5::text,
     result = COALESCE($6::text, j.result), is_result_encoded = CASE WHEN $6::text IS NULL THEN j.is_result_encoded ELSE $7::boolean END,
     progress = COALESCE($8::text, j.progress), updated_at = $9::bigint
 WHERE j.revision = $2::bigint RETURNING j.revision
