@@ -379,6 +379,9 @@ func (p *randomPlay) applyOutcome(j *randomJob, outcome randomOutcome) {
 			outcome.isInterrupted = true
 		}
 	}
+	if outcome.status == jobs.Succeeded {
+		p.noteSuccess(j)
+	}
 	j.end(outcome)
 }
 

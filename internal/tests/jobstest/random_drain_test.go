@@ -96,6 +96,7 @@ func (p *randomPlay) drainWith(instances ...*randomInstance) {
 			j.end(randomOutcome{status: jobs.Failed, failure: randomDrainFailure})
 			j.moveTo(randomDead)
 		default:
+			p.noteSuccess(j)
 			j.end(randomOutcome{status: jobs.Succeeded})
 			j.moveTo(randomAcked)
 		}
@@ -139,6 +140,7 @@ func (p *randomPlay) ackWithoutTable() {
 	})
 	if j != nil {
 		p.settle(j, randomAcked, nil)
+		p.noteSuccess(j)
 		j.finish(jobs.Succeeded)
 		p.drainDue()
 	}

@@ -41,6 +41,7 @@ type randomRecord struct {
 	awaitsSkip, mayBeSwept bool
 	latestRun              *randomHandler // the only one that may end the job
 	isMember               bool           // a row that a redelivery has added again isn't
+	hasWonPeriod           bool           // no twin had the key at its latest success
 }
 
 type randomAttempt struct {
@@ -57,6 +58,7 @@ type randomJob struct {
 	args        randomArgs
 	isInserted  bool
 	isUnique    bool
+	hasPeriod   bool // which doesn't end during the test
 	isLater     bool // its RunAt is an hour ahead
 	isErased    bool
 	runs        int // counts its starts and retries
@@ -313,11 +315,21 @@ func (m *randomModel) filter(keep func(*randomJob) bool) (kept []*randomJob) {
 	return kept
 }
 
-// findTwin returns the unfinished job with j's type and key that is being cancelled, or the one that isn't.
+// keepsKey reports whether the job keeps out its twins although it has finished.
+func (j *randomJob) keepsKey() bool {
+	return j.status == jobs.Succeeded && j.hasWonPeriod && !j.isErased
+}
+
+// noteSuccess must be called before a job succeeds.
+func (m *randomModel) noteSuccess(j *randomJob) {
+	j.hasWonPeriod = j.hasPeriod && m.findTwin(j, false) == nil
+}
+
+// findTwin returns the job with j's type and key that is being cancelled, or the one that holds the key.
 func (m *randomModel) findTwin(j *randomJob, isCancelling bool) *randomJob {
 	for _, other := range m.jobs {
 		hasSameKey := j.isUnique && other.isUnique && other.event.Type == j.event.Type && other.event.Key == j.event.Key
-		if other != j && hasSameKey && other.hasRow && !other.isFinished() && other.isCancelling == isCancelling {
+		if other != j && hasSameKey && other.hasRow && (!other.isFinished() || other.keepsKey()) && other.isCancelling == isCancelling {
 			return other
 		}
 	}

@@ -295,7 +295,7 @@ func (p *randomPlay) removeFinished() {
 		if j.isAwaited() || isKept && slices.Contains(wasAwaited, j) { // nothing says in which order the rows go
 			continue
 		}
-		if j.hasRow && j.isFinished() && (!j.awaitsSkip || j.mayBeSwept && !isKept) {
+		if j.hasRow && j.isFinished() && !j.keepsKey() && (!j.awaitsSkip || j.mayBeSwept && !isKept) {
 			j.randomRecord = randomRecord{status: jobs.Queued}
 		}
 	}

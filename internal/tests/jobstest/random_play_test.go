@@ -279,5 +279,7 @@ func (p *randomPlay) finishAll() {
 		p.must(err)
 		p.require(info.Unfinished == 0, "%d events of the class %s are unfinished", info.Unfinished, priority)
 	}
-	p.require(p.count("rheo_jobs WHERE unique_key IS NOT NULL OR stopping_key <> ''") == 0, "a key is still held")
+	p.require(p.count("rheo_jobs WHERE unique_key IS NOT NULL") == len(p.filter((*randomJob).keepsKey)), "the wrong keys are held")
+	withPeriod := p.filter(func(j *randomJob) bool { return j.hasRow && j.hasPeriod && !j.isErased })
+	p.require(p.count("rheo_jobs WHERE stopping_key <> ''") == len(withPeriod), "the wrong keys are saved")
 }

@@ -30,7 +30,10 @@ func (p *randomPlay) newJobWith(jobType *rheo.Type[randomArgs], key string, isUn
 	j.args = randomArgs{Secret: fmt.Sprint("secret-", p.serial), Team: fmt.Sprint("team-", p.random.IntN(6))}
 	j.event = jobType.New(key, j.args)
 	j.event.Metadata = map[string]string{"owner": j.args.Secret}
-	if isUnique {
+	j.hasPeriod = isUnique && key == "secret-key-3"
+	if j.hasPeriod {
+		j.event = jobs.UniquePer(j.event, longPeriod)
+	} else if isUnique {
 		j.event = jobs.Unique(j.event)
 	}
 	if len(p.classes) > 1 {
