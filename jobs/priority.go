@@ -114,8 +114,11 @@ func (q *queue) selectJobs(ctx context.Context, filter Filter) (*selection, erro
 	return newSelection(own.stream.Client(), &filter, sources, false)
 }
 
-// choose returns the class for an event's priority, which it removes from the event.
+// choose checks the options in a new job's metadata, and returns the class for its priority, which it removes from the event.
 func (q *queue) choose(event *rheo.Event) (*class, error) {
+	if err := checkPeriod(event); err != nil {
+		return nil, err
+	}
 	priority := cmp.Or(Priority(event.Metadata[priorityEntry]), Normal)
 	c := q.byPriority[priority]
 	if c == nil || !c.isDeclared {
