@@ -19,7 +19,7 @@ CREATE TABLE IF NOT EXISTS {table} (
     error             blob            NOT NULL,
     result            longblob        NOT NULL,
     is_unique         boolean         NOT NULL,
-    unique_key        varbinary(64),                          -- null unless the job keeps out its twins
+    unique_key        varbinary(64),                          -- null unless the job is unique and unfinished
     cancel_requested  boolean         NOT NULL,               -- until the job's event has been skipped
     version           bigint          NOT NULL,
     event_partition   integer         NOT NULL,
@@ -30,7 +30,7 @@ CREATE TABLE IF NOT EXISTS {table} (
     event_id          varbinary(255)  NOT NULL DEFAULT x'',   -- may be empty if it follows from id
     event_time        bigint          NOT NULL DEFAULT 0,
     revision          bigint          NOT NULL DEFAULT 1,
-    stopping_key      varbinary(64)   NOT NULL DEFAULT x'',   -- unique_key while the job is being cancelled, or if it has a period
+    stopping_key      varbinary(64)   NOT NULL DEFAULT x'',   -- unique_key while the job is being cancelled
     is_result_encoded boolean         NOT NULL DEFAULT FALSE, -- in Base64, because it isn't text
     attempts          mediumblob,                             -- JSON
     progress          blob,

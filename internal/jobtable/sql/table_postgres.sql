@@ -12,7 +12,7 @@ CREATE TABLE IF NOT EXISTS {table} (
     error            text    NOT NULL,
     result           text    NOT NULL,
     is_unique        boolean NOT NULL,
-    unique_key       text COLLATE "C", -- null unless the job keeps out its twins
+    unique_key       text COLLATE "C", -- null unless the job is unique and unfinished
     cancel_requested boolean NOT NULL, -- until the job's event has been skipped
     version          bigint  NOT NULL,
     event_partition  integer NOT NULL,

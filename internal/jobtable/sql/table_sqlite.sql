@@ -12,7 +12,7 @@ CREATE TABLE IF NOT EXISTS {table} (
     error             text    NOT NULL,
     result            text    NOT NULL,
     is_unique         boolean NOT NULL,
-    unique_key        text,                           -- null unless the job keeps out its twins
+    unique_key        text,                           -- null unless the job is unique and unfinished
     cancel_requested  boolean NOT NULL,               -- until the job's event has been skipped
     version           bigint  NOT NULL,
     event_partition   integer NOT NULL,
@@ -23,7 +23,7 @@ CREATE TABLE IF NOT EXISTS {table} (
     event_id          text    NOT NULL DEFAULT '',    -- may be empty if it follows from id
     event_time        bigint  NOT NULL DEFAULT 0,
     revision          bigint  NOT NULL DEFAULT 1,
-    stopping_key      text    NOT NULL DEFAULT '',    -- unique_key while the job is being cancelled, or if it has a period
+    stopping_key      text    NOT NULL DEFAULT '',    -- unique_key while the job is being cancelled
     is_result_encoded boolean NOT NULL DEFAULT FALSE, -- in Base64, because it isn't text
     attempts          text,                           -- JSON
     progress          text,

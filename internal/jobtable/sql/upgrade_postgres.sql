@@ -3,7 +3,7 @@ ALTER TABLE {table}
     ADD COLUMN IF NOT EXISTS event_id          text    NOT NULL DEFAULT '',          -- may be empty if it follows from id
     ADD COLUMN IF NOT EXISTS event_time        bigint  NOT NULL DEFAULT 0,
     ADD COLUMN IF NOT EXISTS revision          bigint  NOT NULL DEFAULT 1,
-    ADD COLUMN IF NOT EXISTS stopping_key      text    NOT NULL DEFAULT '',          -- unique_key while the job is being cancelled, or if it has a period
+    ADD COLUMN IF NOT EXISTS stopping_key      text    NOT NULL DEFAULT '',          -- unique_key while the job is being cancelled
     ADD COLUMN IF NOT EXISTS is_result_encoded boolean NOT NULL DEFAULT FALSE,       -- in Base64, because it isn't text
     ADD COLUMN IF NOT EXISTS attempts          text,                                 -- JSON
     ADD COLUMN IF NOT EXISTS progress          text,

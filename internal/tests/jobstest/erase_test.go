@@ -199,7 +199,8 @@ func TestDeleteRemovesTheJobs(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
 		t := b.t
 		ctx := t.Context()
-		kept := b.newQueue("other", "workers", nil, nil, nil).insertNew("bob")
+		other := b.newQueue("other", "workers", nil, nil, nil)
+		kept := other.insertNew("bob")
 		b.insertNew("secret-1")
 		b.drain(succeed)
 		b.insert(unique("secret-2"), time.Hour)
@@ -217,7 +218,7 @@ func TestDeleteRemovesTheJobs(t *testing.T) {
 		must(t, b.openClient("").Stream("jobs").Delete(ctx))
 		expect(t, b.deliver(late, b.mustNotRun) == nil, false)
 		expect(t, b.count("rheo_jobs"), 1)
-		expect(t, b.describe(kept), "queued/0")
+		expect(t, other.describe(kept), "queued/0")
 		_, _, err = b.Insert(ctx, unique("secret"), 0)
 		expectError(t, err, rheo.ErrNotFound, "")
 
