@@ -37,6 +37,7 @@ func init() {
 		PrepareEvent:   (*Stream).prepareJobEvent,
 		ParseFilter:    parseJobFilter,
 		Erase:          (*Stream).eraseCountingJobs,
+		RepeatUntil:    (*Stream).repeatUntil,
 		FindEvents:     (*Stream).findJobEvents,
 		FindFates:      (*Group).findFates,
 		ListUnfinished: (*Group).listUnfinished,

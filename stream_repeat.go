@@ -13,6 +13,7 @@ import (
 
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/maintenance"
+	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/internal/timing"
 	"github.com/rheo-go/rheo/store"
 )
@@ -39,8 +40,14 @@ import (
 // If the schedule is a plain interval, like "@every 1h" in cron libraries, Repeat uses [Every] instead so that all
 // processes agree on the times. A cron schedule without a time zone runs in UTC, and Repeat logs a warning.
 func (s *Stream) Repeat(ctx context.Context, name string, times Recurrence, event Event) error {
+	return s.repeatUntil(ctx, name, times, event, nil)
+}
+
+// repeatUntil is Repeat, but also ends once isStopped returns true. That function may be nil.
+func (s *Stream) repeatUntil(ctx context.Context, name string, times storehook.Recurrence, event Event, isStopped storehook.StopCheck) error {
 	r, err := newRepetition(s, name, times, event)
 	if err == nil {
+		r.isStopped = isStopped
 		err = r.run(ctx)
 	}
 	return s.wrapError("repeat an event in", err)
@@ -57,6 +64,8 @@ type repetition struct {
 	logger   *slog.Logger
 	calledAt time.Time // by the local clock
 
+	isStopped storehook.StopCheck // may be nil
+
 	streamID  string
 	partition int          // shared by all occurrences
 	passed    time.Time    // occurrences up to this time have been queued
@@ -68,6 +77,7 @@ type repetition struct {
 	earliest int64
 
 	scheduled    time.Time // the occurrence that this process last scheduled
+	version      string    // of the scheduled event that this process last stored
 	mayBeOverdue bool      // the scheduled event may be overdue, so append it before replacing it
 	warnedAt     time.Time // when we last warned that the scheduled event was replaced
 	hasEnded     bool
@@ -142,6 +152,10 @@ func (r *repetition) runOnce(ctx context.Context) (wait time.Duration, err error
 		return 0, err
 	}
 	readAt := time.Now()
+	// Ask after reading the clock, so that even a stalled process appends nothing that fell due after a stop.
+	if err := r.endIfStopped(ctx); err != nil || r.hasEnded {
+		return 0, err
+	}
 	r.noteStart(&info, due.now)
 	if err := r.reopenLostTimes(ctx, info.Last[r.partition]); err != nil {
 		return 0, err
@@ -176,7 +190,23 @@ func (r *repetition) runOnce(ctx context.Context) (wait time.Duration, err error
 	if errors.Is(limited.Err(), context.DeadlineExceeded) {
 		return 0, nil // the next call retries
 	}
+	if r.hasEnded {
+		return 0, nil
+	}
 	return waitBefore(time.Until(nextOnMachine)), err
+}
+
+// endIfStopped removes this process's scheduled event too, which it may have stored after the stop had looked for one.
+func (r *repetition) endIfStopped(ctx context.Context) error {
+	if r.isStopped == nil {
+		return nil
+	}
+	isStopped, err := r.isStopped(ctx)
+	if err == nil && isStopped && r.version != "" {
+		_, err = r.stream.cancelIn(ctx, r.stream.client.store, r.event.Key, r.name, r.version)
+	}
+	r.hasEnded = isStopped && err == nil
+	return err
 }
 
 // waitBefore returns how long to sleep, given the time left until the next occurrence.
@@ -347,10 +377,12 @@ func (r *repetition) keepScheduled(ctx context.Context, next time.Time) error {
 	if errors.Is(err, ErrConflict) { // the occurrence is already in the log
 		return nil
 	}
-	if err == nil && scheduled[0].Sequence == 0 {
-		r.scheduled = next
+	if err != nil || scheduled[0].Sequence != 0 {
+		return err
 	}
-	return err
+	r.scheduled = next
+	r.version = scheduled[0].Version
+	return r.endIfStopped(ctx)
 }
 
 // isStillScheduled reports whether the event that this process scheduled is still stored, and warns if it was replaced

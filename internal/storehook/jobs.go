@@ -28,6 +28,8 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, Drai
 	ParseFilter func(f Filter, isForChange bool) ([]store.Predicate, error)
 	// Erase is rheo.Stream.Erase, but returns the number of erased jobs.
 	Erase func(s *Stream, ctx context.Context, f Filter) (int64, error)
+	// RepeatUntil is rheo.Stream.Repeat, but also ends once isStopped returns true.
+	RepeatUntil func(s *Stream, ctx context.Context, name string, times Recurrence, e Event, isStopped StopCheck) error
 
 	// FindEvents returns the events of those rows whose events the stream has.
 	FindEvents func(s *Stream, ctx context.Context, partitions int, rows []*jobtable.Row) (map[*jobtable.Row]*Event, error)
@@ -48,6 +50,13 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, Drai
 	// Attach gives a consumer that hasn't run yet its part in a queue.
 	Attach func(c *Consumer, parts QueueParts[Delivery, DrainResult, Health])
 }
+
+// Recurrence is rheo.Recurrence.
+type Recurrence interface{ Next(t time.Time) time.Time }
+
+// StopCheck reports whether a periodic job has been stopped. It is called before an occurrence is appended, and after the
+// next one has been scheduled.
+type StopCheck func(ctx context.Context) (bool, error)
 
 // JobClient is what package jobs needs of a client.
 type JobClient struct {

@@ -286,7 +286,7 @@ func TestCancelledOccurrenceDoesNotRunInACopy(t *testing.T) {
 		}
 		began := time.Now()
 		run(m.mailer, time.Second)
-		m.cancel("digest")
+		expect(t, b.apply(b.admin().PlanCancel(t.Context(), b.withNextRun())), "1 of 1")
 		m.finish("mail:high", "mail")
 
 		run(target.openMailer(jobs.High), 130*time.Second)

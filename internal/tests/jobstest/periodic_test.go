@@ -29,6 +29,14 @@ func (b *testbed) openPeriodic(priority jobs.Priority, times rheo.Recurrence, ev
 	return m
 }
 
+// withNextRun selects the next run of the only periodic job.
+func (b *testbed) withNextRun() jobs.Filter {
+	b.t.Helper()
+	all, err := b.admin().Periodic(b.t.Context())
+	must(b.t, err)
+	return jobs.Filter{Filter: rheo.Filter{IDs: []string{all[0].Next.ID}}}
+}
+
 func (m *mailer) classStream(priority jobs.Priority) *rheo.Stream {
 	return m.client.Stream(strings.TrimSuffix("mail:"+string(priority), ":normal"))
 }
@@ -221,7 +229,7 @@ func TestPlanCancelsAnOccurrenceThatHasStartedMeanwhile(t *testing.T) {
 				m := b.openPeriodic(priority, fixedTimes{time.Now().Add(10 * time.Second)}, Export.New("key", ""))
 				m.start(m.route(new(workLog).workFor(time.Minute, nil), succeed), nil)
 				passTime(5 * time.Second)
-				plan, err := b.admin().PlanCancel(b.t.Context(), jobs.Filter{Filter: rheo.Filter{Keys: []string{"key"}}})
+				plan, err := b.admin().PlanCancel(b.t.Context(), b.withNextRun())
 				passTime(10 * time.Second)
 				expect(b.t, b.apply(plan, err), "1 of 1")
 			})

@@ -180,7 +180,7 @@ func TestRestoredOccurrenceHoldsTheKeyOnlyWhenDue(t *testing.T) {
 				stop := m.start(m.route(succeed, succeed), nil)
 				passTime(time.Second)
 				stop()
-				expect(b.t, b.apply(b.admin().PlanCancel(b.t.Context(), withKeys("key"))), "1 of 1")
+				expect(b.t, b.apply(b.admin().PlanCancel(b.t.Context(), b.withNextRun())), "1 of 1")
 				expect(b.t, b.retry(withKeys("key")), "1 of 1")
 				expect(b.t, b.count("rheo_jobs WHERE unique_key IS NOT NULL"), 0)
 
@@ -203,7 +203,7 @@ func TestRestoredOccurrenceCanBeADuplicate(t *testing.T) {
 		m := b.openPeriodic(jobs.Normal, rheo.Every(time.Minute), event)
 		m.start(m.route(succeed, succeed), nil)
 		passTime(time.Second)
-		expect(b.t, b.apply(b.admin().PlanCancel(b.t.Context(), withKeys("key"))), "1 of 1")
+		expect(b.t, b.apply(b.admin().PlanCancel(b.t.Context(), b.withNextRun())), "1 of 1")
 		expect(b.t, b.retry(withKeys("key")), "1 of 1")
 		twin, _, err := m.Insert(b.t.Context(), event, time.Hour)
 		must(b.t, err)
