@@ -1,9 +1,11 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/errkind"
@@ -43,7 +45,8 @@ func (o *Outcome) skip(reason string, count int) {
 }
 
 // PlanCancel selects the matching jobs that are unfinished, including appended and scheduled ones that have no row yet.
-// Applying the plan cancels them as [Table.Cancel] does.
+// Applying the plan cancels them as [Table.Cancel] does. It leaves out the runs of periodic jobs that aren't due yet, unless
+// the filter has their IDs.
 //
 // PlanCancel and PlanRetry return [rheo.ErrInvalid] for an empty filter, and for one that has an empty list or an empty
 // string in a list, so that a mistake cannot widen the selection.
@@ -101,6 +104,8 @@ func (s *selection) planCancel(ctx context.Context, due *jobtable.DueTimes) (*Pl
 		return p, nil
 	}
 	isNewer := func(r *jobtable.Row) bool { return !s.filter.AsOf.IsZero() && r.AddedAt().After(s.filter.AsOf) }
+	asOf := cmp.Or(s.filter.AsOf, time.Now())
+	isSpared := func(r *jobtable.Row) bool { return len(s.filter.IDs) == 0 && r.IsOccurrenceAfter(asOf) }
 	isCounted := make(map[string]bool)
 	if slices.Contains(s.search.Statuses, jobtable.Queued) {
 		rowless, err := s.listRowless(ctx, due)
@@ -110,7 +115,7 @@ func (s *selection) planCancel(ctx context.Context, due *jobtable.DueTimes) (*Pl
 		for _, r := range rowless {
 			isRepeated := r.ID != "" && isCounted[r.ID]
 			isLate := r.Sequence != 0 && isNewer(r) // a scheduled event doesn't say when it was added
-			if !isRepeated && !isLate {
+			if !isRepeated && !isLate && !isSpared(r) {
 				p.rowless = append(p.rowless, r)
 				isCounted[r.ID] = true
 			}
@@ -120,7 +125,7 @@ func (s *selection) planCancel(ctx context.Context, due *jobtable.DueTimes) (*Pl
 		if err != nil {
 			return nil, err
 		}
-		if !isNewer(r) && !isCounted[r.ID] {
+		if !isNewer(r) && !isCounted[r.ID] && !isSpared(r) {
 			p.addRow(r)
 		}
 	}
