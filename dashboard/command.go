@@ -28,7 +28,7 @@ func (v *view) Command(name string, arguments []string, flags ...string) string 
 // attachValues writes --key=--json for a value that rheo would otherwise refuse, because it looks as if an unset shell
 // variable had made --key swallow the next flag.
 func attachValues(flags []string) (attached []string) {
-	takeText := []string{"--id", "--key", "--type", "--group", "--reason", "--exact-reason"}
+	takeText := []string{"--id", "--key", "--type", "--group", "--reason", "--exact-reason", "--run"}
 	for i := 0; i < len(flags); i++ {
 		word := flags[i]
 		if slices.Contains(takeText, word) && i+1 < len(flags) && strings.HasPrefix(flags[i+1], "--") {

@@ -128,7 +128,7 @@ func (d *Dashboard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, isAction := actions[name]
 	_, isJobAction := jobActions[name]
 	switch {
-	case r.Method == http.MethodPost && (isAction || isJobAction || name == cancel):
+	case r.Method == http.MethodPost && (isAction || isJobAction || name == cancel || name == runPeriodic):
 		d.servePost(w, r, name)
 	case r.Method != http.MethodGet && r.Method != http.MethodHead:
 		http.Error(w, "use GET", http.StatusMethodNotAllowed)

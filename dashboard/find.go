@@ -13,6 +13,7 @@ type findPage struct {
 	Streams     []string
 	Groups      []groupID
 	Jobs        foundJobs
+	Periodic    []string // the queues that have a periodic job with the name
 	Trace       *traceView
 }
 
@@ -49,7 +50,11 @@ func (v *view) loadFind(ctx context.Context) (any, error) {
 	}
 	page.Trace = trace
 	page.Jobs = v.findJobsByText(ctx, text)
-	if len(page.Streams)+len(page.Groups)+len(page.Jobs.Rows)+len(trace.Events)+len(trace.Scheduled) > 0 {
+	found := len(page.Streams) + len(page.Groups) + len(page.Jobs.Rows) + len(trace.Events) + len(trace.Scheduled)
+	if found == 0 {
+		page.Periodic = v.findPeriodic(ctx, text)
+	}
+	if found+len(page.Periodic) > 0 {
 		page.Text = ""
 	} else if trace.Command != "" {
 		page.Text = "Nothing was found in the part of the streams that this page has searched."

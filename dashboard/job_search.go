@@ -148,7 +148,7 @@ func (v *view) jobCommand(name string, s *jobSearch, more ...string) string {
 		flags = append(flags, "--status", string(status))
 	}
 	flags = slices.Concat(flags, s.flags(), more)
-	if name == "jobs" && slices.Contains([]string{"show", "retry", "cancel"}, s.Stream) { // it would be read as a subcommand
+	if name == "jobs" && slices.Contains([]string{"show", "retry", "cancel", "periodic"}, s.Stream) { // it would be read as a subcommand
 		return v.Command(name, nil, append(flags, "--", s.Stream)...)
 	}
 	return v.Command(name, arguments, flags...)

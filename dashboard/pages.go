@@ -51,6 +51,8 @@ var pages = map[string]page{
 
 	"scheduled-event": {"scheduled_event", false, (*view).loadScheduledEvent},
 	cancel:            {"question", false, (*view).confirmCancel},
+	"periodic":        {"periodic", false, (*view).loadPeriodic},
+	runPeriodic:       {"question", false, (*view).confirmPeriodic},
 }
 
 // A view holds the state of one request for a page.

@@ -42,6 +42,8 @@ func (d *Dashboard) servePost(w http.ResponseWriter, r *http.Request, name strin
 	switch {
 	case name == cancel:
 		v.serveCancel(ctx, w, r)
+	case name == runPeriodic:
+		v.serveRunPeriodic(ctx, w, r)
 	case jobActions[name] != nil:
 		v.serveJobAction(ctx, w, r, jobActions[name])
 	default:

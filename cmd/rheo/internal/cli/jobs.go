@@ -24,7 +24,7 @@ due last. A terminal shows 20 unless you set --limit, and a pipe gets them all.
 An event that was appended or scheduled, instead of inserted as a job, is listed
 only after its first delivery. The command tells you if there may be any.
 
-If your stream is called show, retry or cancel, write -- before its name.
+If your stream is called show, retry, cancel or periodic, write -- before it.
 
 ` + jobFilterHelp
 
@@ -49,7 +49,7 @@ func (a *app) newJobsCommand() *cobra.Command {
   rheo jobs --status failed --since 1d --where 'metadata.tenant = acme'`
 	a.addJobFilter(cmd, &filter)
 	addInt(cmd, &limit, "limit", 0, 1, math.MaxInt, "show at most this many")
-	cmd.AddCommand(a.newJobsShowCommand(), a.newJobsRetryCommand(), a.newJobsCancelCommand())
+	cmd.AddCommand(a.newJobsShowCommand(), a.newJobsRetryCommand(), a.newJobsCancelCommand(), a.newJobsPeriodicCommand())
 	return a.addWatch(cmd)
 }
 
@@ -158,7 +158,7 @@ func sumCounts[K comparable](counts map[K]int) (sum int) {
 
 // formatJobList returns the command that lists a stream's jobs, even if the stream has the name of a subcommand.
 func (a *app) formatJobList(stream string, flags ...string) string {
-	if slices.Contains([]string{"show", "retry", "cancel"}, stream) {
+	if slices.Contains([]string{"show", "retry", "cancel", "periodic"}, stream) {
 		return a.formatCommand(slices.Concat([]string{"jobs"}, flags, []string{"--", stream})...)
 	}
 	return a.formatCommand(slices.Concat([]string{"jobs", quoteWord(stream)}, flags)...)

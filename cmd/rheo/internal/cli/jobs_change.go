@@ -40,6 +40,8 @@ const jobsCancelHelp = `Cancels unfinished jobs, and asks the handlers of runnin
 includes appended and scheduled events that "rheo jobs" does not list yet. To
 run a cancelled job after all, use "rheo jobs retry".
 
+The next run of a periodic job is left alone, unless you give its ID.
+
 Cancelling a waiting job does not cancel the members of its batch. A cancelled
 member counts as finished, so the job that waits for it still runs.
 

@@ -246,7 +246,7 @@ func TestRunningJobIsCancelled(t *testing.T) {
 func TestAwkwardQueueNames(t *testing.T) {
 	t.Parallel()
 	s := newSQLite(t)
-	for _, name := range []string{"show", "retry", "cancel", "eu/exports", "-x", "it's"} {
+	for _, name := range []string{"show", "retry", "cancel", "periodic", "eu/exports", "-x", "it's"} {
 		q := s.openQueue(name)
 		first := q.insert("ada", exportArgs{})
 		second := q.insert("bob", exportArgs{})
