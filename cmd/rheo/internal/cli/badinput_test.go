@@ -75,7 +75,7 @@ func TestBadInput(t *testing.T) {
 		{[]string{"retry-now", "quakes", "alarms", "--id", "x"}, 1, []string{`no such event with the ID "x"; nothing has changed`}},
 		{[]string{"give-up", "quakes", "alarms", "--id", "x"}, 1, []string{`no such event with the ID "x"`}},
 		{[]string{"redrive", "quakes", "alarms", "--id", "x"}, 1, []string{`no such dead letter with the ID "x"`}},
-		{[]string{"discard", "quakes"}, 2, []string{"accepts 2 arg"}},
+		{[]string{"discard", "quakes"}, 2, []string{"also name the group"}},
 		{[]string{"group", "seek", "quakes", "alarms", "soon", "--confirm"}, 2, []string{"must be beginning, end, a time"}},
 	} {
 		r := s.run(test.args...)

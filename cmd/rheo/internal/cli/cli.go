@@ -7,6 +7,7 @@
 //	flags.go, times.go     flag types, which validate their values
 //	output*.go, table.go   printResult and printTable write data to stdout; printNote writes advice to stderr
 //	confirm.go, repair.go  confirmation prompts, and the steps that all repair commands share
+//	jobs_classes.go        which streams the name of a job queue covers; jobs_groups.go runs a command on their groups
 //	errors.go              error messages and exit codes; usagef reports an invalid command line
 //	command*.go            the child processes of consume --exec
 //
@@ -58,6 +59,7 @@ type app struct {
 	watchInterval time.Duration
 	sample        *time.Duration // nil unless --sample was given
 	commandLine   []string
+	commandPath   string   // such as "rheo group set"
 	args          []string // the positional arguments
 	began         bool     // cobra accepted the command line, so later errors aren't usage errors by default
 }
@@ -178,6 +180,7 @@ func (a *app) newCommand(
 		ValidArgsFunction:     a.completeArgument,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			a.began = true
+			a.commandPath = cmd.CommandPath()
 			a.args = args
 			return run(cmd.Context(), args)
 		},

@@ -38,7 +38,11 @@ func (a *app) completeArgument(cmd *cobra.Command, args []string, _ string) ([]s
 			}
 			return names
 		}
-		groups, _ := c.Stream(args[0]).Groups(ctx)
+		streams, err := resolveStreams(ctx, c.Client, args[0])
+		if err != nil {
+			return nil
+		}
+		groups, _ := streams[0].Groups(ctx)
 		for i := range groups {
 			names = append(names, groups[i].Name)
 		}

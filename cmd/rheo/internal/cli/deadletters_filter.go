@@ -20,13 +20,13 @@ import (
 const deadLetterFilterHelp = `--failed-since and --failed-before compare the time at which the group gave up.
 --since and --before compare the event's own time, which can be much earlier.
 
-` + filterHelp
+` + queueHelp + "\n\n" + filterHelp
 
 type deadLetterFilter struct {
 	event      rheo.Filter
 	failure    failureFilter
 	conditions []string       // the values of --where, as the user typed them
-	difference timeDifference // among the dead letters of the latest pass
+	difference timeDifference // among the dead letters that selectFrom has read
 }
 
 // timeDifference counts the dead letters that only the time of failure would have selected (missed), and those that it
@@ -42,9 +42,12 @@ func (f *deadLetterFilter) addFlags(cmd *cobra.Command) {
 	keepConditions(cmd, &f.conditions)
 }
 
+func (f *deadLetterFilter) isByPosition() bool {
+	return len(f.failure.sequences) > 0 || hasPosition(&f.event)
+}
+
 func (f *deadLetterFilter) selectFrom(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.DeadLetter, error] {
 	return func(yield func(rheo.DeadLetter, error) bool) {
-		f.difference = timeDifference{}
 		for letter, err := range group.DeadLetters(ctx, f.withoutTimes()) {
 			if err == nil && !f.selectLetter(&letter) {
 				continue
@@ -109,7 +112,7 @@ func (f *deadLetterFilter) formatFlags() []string {
 
 // noteFailureTimes tells the user if the time of failure would have selected other dead letters than --since and
 // --before did, and suggests the command that selects by it.
-func (a *app) noteFailureTimes(f *deadLetterFilter, command string, args []string, flags ...string) {
+func (a *app) noteFailureTimes(f *deadLetterFilter, command string, flags ...string) {
 	var effects []string
 	if n := f.difference.missed; n > 0 {
 		effects = append(effects, "leaves out "+countOf(n, "dead letter")+" that failed in this period")
@@ -121,5 +124,5 @@ func (a *app) noteFailureTimes(f *deadLetterFilter, command string, args []strin
 		return
 	}
 	a.printNote("--since and --before compare the event's own time, so the selection %s.", strings.Join(effects, ", and "))
-	a.suggest("To select by the time of failure", command, args, append(f.byFailureTime().formatFlags(), flags...)...)
+	a.suggest("To select by the time of failure", command, a.args, append(f.byFailureTime().formatFlags(), flags...)...)
 }

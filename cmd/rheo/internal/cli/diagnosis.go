@@ -29,14 +29,14 @@ measures only if you give --sample.`
 
 // diagnosedGroup is also the --json output for a group.
 type diagnosedGroup struct {
-	rheo.GroupInfo
+	groupTotal
 	Diagnosis diagnosis.Report `json:"diagnosis"`
 
 	countedAt time.Time
 }
 
 func newDiagnosedGroup(s *diagnosis.State) diagnosedGroup {
-	return diagnosedGroup{GroupInfo: s.Group, Diagnosis: diagnosis.Diagnose(s), countedAt: s.Now}
+	return diagnosedGroup{groupTotal: groupTotal{GroupInfo: s.Group}, Diagnosis: diagnosis.Diagnose(s), countedAt: s.Now}
 }
 
 // formatAge returns an event's age at the time when the group was counted, so that a slow command doesn't inflate it.
@@ -123,18 +123,11 @@ func (a *app) chooseSample(states []diagnosis.State) time.Duration {
 }
 
 func (a *app) diagnoseGroup(ctx context.Context, group *rheo.Group) (*diagnosedGroup, error) {
-	groups, err := a.diagnoseGroups(ctx, group.Stream().Client(), listOne(ctx, group))
+	groups, err := a.diagnoseGroups(ctx, group.Stream().Client(), func() ([]rheo.GroupInfo, error) { return groupList{group}.readInfos(ctx) })
 	if err != nil {
 		return nil, err
 	}
 	return &groups[0], nil
-}
-
-func listOne(ctx context.Context, group *rheo.Group) func() ([]rheo.GroupInfo, error) {
-	return func() ([]rheo.GroupInfo, error) {
-		info, err := group.Info(ctx)
-		return []rheo.GroupInfo{info}, err
-	}
 }
 
 // groupFinding is a finding with its group. The outlook (the backlog forecast) is set on only one finding per group.

@@ -88,6 +88,7 @@ func (d *doctor) checkRetention(ctx context.Context, found *database.Findings) e
 	}
 	for _, s := range d.streams {
 		name := quoteWord(s.Name)
+		nameHeld := func() string { return quoteWord(nameAlone(ctx, d.conn.Stream(s.Name).Group(s.HeldBy))[0]) }
 		hasConsumers := slices.ContainsFunc(s.groups, func(g rheo.GroupInfo) bool { return g.Idle < unreadAfter })
 		switch {
 		case s.Config.MaxAge <= 0 && s.Config.MaxEvents <= 0:
@@ -106,11 +107,11 @@ func (d *doctor) checkRetention(ctx context.Context, found *database.Findings) e
 			found.Addf(database.Warning, "%s keeps %s beyond its limit, because more than a tenth of them wait in the group %s.",
 				name, countOf(s.Overdue, "event"), quoteWord(s.HeldBy)).
 				Advise("They are removed when the waiting events are finished or given up. See what they are waiting for:",
-					d.app.formatCommand("pending", name, quoteWord(s.HeldBy)))
+					d.app.formatCommand("pending", nameHeld(), quoteWord(s.HeldBy)))
 		case s.Overdue > 0:
 			found.Addf(database.Warning, "%s keeps %s beyond its limit, because the group %s is behind.",
 				name, countOf(s.Overdue, "event"), quoteWord(s.HeldBy)).
-				Advise("Let the group catch up, or delete it. See what is left:", d.app.formatCommand("lag", name, quoteWord(s.HeldBy)))
+				Advise("Let the group catch up, or delete it. See what is left:", d.app.formatCommand("lag", nameHeld(), quoteWord(s.HeldBy)))
 		case s.Events > 0 && !hasConsumers:
 			found.Addf(database.Note, "%s has a limit, but no consumer that would remove old events.", name).
 				Advise("Run this regularly:", d.app.formatCommand("trim", name))

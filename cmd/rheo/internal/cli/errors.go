@@ -102,7 +102,11 @@ func (a *app) explainNotFound(ctx context.Context, c *connection, err error) err
 	if len(a.args) == 0 {
 		return err
 	}
-	stream := a.args[0]
+	covered, listError := resolveStreams(ctx, c.Client, a.args[0])
+	if listError != nil {
+		return err
+	}
+	stream := covered[0].Name()
 	streams, listError := c.Streams(ctx)
 	if listError != nil {
 		return err

@@ -77,6 +77,8 @@ func (f *pendingSelection) addFlags(cmd *cobra.Command) {
 
 func (f *pendingSelection) isEmpty() bool { return len(f.keys) == 0 && f.hasOnlyKeys() }
 
+func (f *pendingSelection) isByPosition() bool { return len(f.failure.sequences) > 0 }
+
 func (f *pendingSelection) hasOnlyKeys() bool {
 	return len(f.ids)+len(f.types) == 0 && f.failure.isEmpty()
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -23,6 +24,20 @@ type purgeAdvice struct {
 	left        backlog.Left
 	pauses      reasons.Pauses
 	keys, types []string
+	priority    string // empty unless the command has covered several
+	tables      reasons.JobTables
+}
+
+func (a *app) newPurgeAdvice(ctx context.Context, group *rheo.Group, selection *pendingSelection) *purgeAdvice {
+	p := &purgeAdvice{app: a, keys: selection.keys, types: selection.types}
+	p.left, p.group = backlog.Count(ctx, group, p.keys, p.types)
+	p.pauses = reasons.ReadPauses(ctx, group, &p.group)
+	var err error
+	p.tables, err = reasons.ReadJobTables(ctx, group.Stream().Client(), group.Stream().Name())
+	if err != nil { // give no advice that could reach other priorities
+		p.group = rheo.GroupInfo{}
+	}
+	return p
 }
 
 func (p *purgeAdvice) print() {
@@ -30,7 +45,7 @@ func (p *purgeAdvice) print() {
 	if summary == "" {
 		return
 	}
-	p.app.printNote("%s", summary)
+	p.app.printNote("%s", labelWithPriority(p.priority, summary))
 	if p.group.Name == "" { // the store has failed
 		p.app.printNote("Run the command again to find out more.")
 		return
@@ -118,11 +133,13 @@ func (p *purgeAdvice) listSelection() []string {
 
 // formatForGroup takes flags that are already quoted.
 func (p *purgeAdvice) formatForGroup(command string, flags ...string) string {
-	return p.app.formatCommand(append([]string{command, quoteWord(p.group.Stream), quoteWord(p.group.Name)}, flags...)...)
+	stream := p.tables.NameAlone(p.group.Stream, p.group.Name)
+	return p.app.formatCommand(append([]string{command, quoteWord(stream), quoteWord(p.group.Name)}, flags...)...)
 }
 
 func (p *purgeAdvice) formatErase(since string) string {
-	return p.app.formatCommand(slices.Concat([]string{"erase", quoteWord(p.group.Stream)}, p.listSelection(), []string{"--since", since})...)
+	stream := p.tables.NameAlone(p.group.Stream, "")
+	return p.app.formatCommand(slices.Concat([]string{"erase", quoteWord(stream)}, p.listSelection(), []string{"--since", since})...)
 }
 
 func repeatFlag(flag string, values []string) (words []string) {

@@ -238,7 +238,7 @@ func (a *app) newGroupInfoCommand() *cobra.Command {
 			}
 			info := &diagnosed.GroupInfo
 			if a.json {
-				return a.writeGroupJSON(ctx, c, info, &diagnosed.Diagnosis)
+				return a.writeGroupJSON(ctx, c, []rheo.GroupInfo{*info}, &diagnosed.Diagnosis)
 			}
 			return errors.Join(
 				a.printVerdict(diagnosed),
@@ -247,8 +247,8 @@ func (a *app) newGroupInfoCommand() *cobra.Command {
 				a.describeGroup(diagnosed),
 				a.printProcesses(info),
 				a.printLimits(ctx, c, info),
-				a.printHolds(info, diagnosed.Diagnosis.MayGiveUp),
-				a.printWaiting(info, readWaiting(ctx, group, info), args),
+				a.printHolds(ctx, group, info, diagnosed.Diagnosis.MayGiveUp),
+				a.printWaiting(ctx, group, info, readWaiting(ctx, group, info)),
 			)
 		})
 	})
@@ -334,7 +334,7 @@ func (a *app) newGroupSeekCommand() *cobra.Command {
 					return err
 				}
 				if info.Unfinished > 0 {
-					defer a.notePauses(group, reasons.ReadPauses(ctx, group, &info))
+					defer a.notePauses(ctx, group, reasons.ReadPauses(ctx, group, &info))
 				}
 				return a.printResult(info, "moved group %s of stream %s: %s unfinished", args[1], args[0], countOf(info.Unfinished, "event"))
 			})

@@ -91,7 +91,6 @@ func (a *app) noteJobsLeftBehind(ctx context.Context, stream *rheo.Stream, resul
 		a.printNote("Stream %s has jobs, and the %s leaves their records behind: their statuses, attempts and results. %s",
 			stream.Name(), result, consequence)
 	}
-	a.noteOtherClasses(ctx, stream, "This "+result+" does not include")
 }
 
 // noteWaitingJobs follows the warning in which package rheocopy has reported that it left out n waiting jobs.

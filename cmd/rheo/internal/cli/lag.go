@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/diagnosis"
 )
 
 const lagHelp = `Shows the backlog of all groups, those of one stream, or each partition of one
@@ -23,6 +24,9 @@ group.
 
 Below the table, it lists problems and what to do about them, worst first.
 
+The name of a job queue, such as mail, covers all its priorities. For one
+priority, write mail:high, mail:normal or mail:low.
+
 ` + sampleHelp
 
 func (a *app) newLagCommand() *cobra.Command {
@@ -30,7 +34,7 @@ func (a *app) newLagCommand() *cobra.Command {
 		func(ctx context.Context, args []string) error {
 			return a.withStore(ctx, func(c *connection) error {
 				if len(args) == 2 {
-					return a.printGroupLag(ctx, c.Stream(args[0]).Group(args[1]))
+					return a.printGroupLag(ctx, c, args)
 				}
 				groups, err := a.diagnoseGroups(ctx, c.Client, func() ([]rheo.GroupInfo, error) { return listGroups(ctx, c, args) })
 				if err != nil {
@@ -60,24 +64,64 @@ func listGroups(ctx context.Context, c *connection, names []string) ([]rheo.Grou
 	if len(names) == 0 {
 		return c.Groups(ctx)
 	}
-	return c.Stream(names[0]).Groups(ctx)
+	streams, err := resolveStreams(ctx, c.Client, names[0])
+	if err != nil {
+		return nil, err
+	}
+	if len(streams) > 1 {
+		return c.Groups(ctx, listStreamNames(streams)...)
+	}
+	return streams[0].Groups(ctx) // fails if the stream doesn't exist
 }
 
-func (a *app) printGroupLag(ctx context.Context, group *rheo.Group) error {
-	info, err := a.diagnoseGroup(ctx, group)
+func (a *app) printGroupLag(ctx context.Context, c *connection, args []string) error {
+	groups, err := a.resolveGroups(ctx, c.Client, args, false)
 	if err != nil {
 		return err
 	}
+	diagnosed, err := a.diagnoseGroups(ctx, c.Client, func() ([]rheo.GroupInfo, error) { return groups.readInfos(ctx) })
+	if err != nil {
+		return err
+	}
+	total := sumDiagnosed(diagnosed)
 	if a.json {
-		return writeJSON(a.stdout, info)
+		return writeJSON(a.stdout, total)
 	}
-	t := newTable(">PARTITION", ">UNFINISHED", ">IN FLIGHT", ">WAITING", ">OLDEST", ">LAG")
-	for i := range info.Partitions {
-		p := &info.Partitions[i]
-		t.add(strconv.Itoa(p.Partition), formatNumber(p.Unfinished), formatNumber(p.InFlight), formatNumber(p.WaitingForTime+p.WaitingForKey),
-			info.formatAge(p.OldestUnfinished), formatNumber(p.Lag))
+	t := newTable("PRIORITY", ">PARTITION", ">UNFINISHED", ">IN FLIGHT", ">WAITING", ">OLDEST", ">LAG")
+	for i := range diagnosed {
+		g := &diagnosed[i]
+		for j := range g.Partitions {
+			p := &g.Partitions[j]
+			t.add(groups.namePriority(g.Stream), strconv.Itoa(p.Partition), formatNumber(p.Unfinished), formatNumber(p.InFlight),
+				formatNumber(p.WaitingForTime+p.WaitingForKey), g.formatAge(p.OldestUnfinished), formatNumber(p.Lag))
+		}
 	}
-	t.add("all", formatNumber(info.Unfinished), formatNumber(info.InFlight), formatNumber(info.WaitingForTime+info.WaitingForKey),
-		info.formatAge(info.OldestUnfinished), formatNumber(info.Lag))
-	return errors.Join(a.printTable(t), a.printText("%s", describeUnfinished(&info.GroupInfo)), a.printCurrentFindings(*info))
+	t.add("all", "all", formatNumber(total.Unfinished), formatNumber(total.InFlight), formatNumber(total.WaitingForTime+total.WaitingForKey),
+		total.formatAge(total.OldestUnfinished), formatNumber(total.Lag))
+	if len(groups) == 1 {
+		t.dropFirstColumn()
+	}
+	return errors.Join(a.printTable(t), a.printText("%s", describeUnfinished(&total.GroupInfo)), a.printCurrentFindings(diagnosed...))
+}
+
+// sumDiagnosed is like sumGroups. The result has the worst verdict, and the findings of all groups.
+func sumDiagnosed(groups []diagnosedGroup) diagnosedGroup {
+	total := groups[0]
+	var infos []rheo.GroupInfo
+	keepsUp := true
+	for i := range groups {
+		infos = append(infos, groups[i].GroupInfo)
+		report := &groups[i].Diagnosis
+		keepsUp = keepsUp && report.KeepsUp
+		if report.Verdict == diagnosis.Critical || total.Diagnosis.Verdict == "" && (report.Verdict != "" || !report.KeepsUp) {
+			total.Diagnosis = *report
+		}
+	}
+	total.groupTotal = sumGroups(infos)
+	total.Diagnosis.KeepsUp = keepsUp
+	total.Diagnosis.Findings = nil
+	for _, f := range sortFindings(groups...) {
+		total.Diagnosis.Findings = append(total.Diagnosis.Findings, f.Finding)
+	}
+	return total
 }

@@ -88,16 +88,18 @@ func noteRespelled[T any](a *app, thing string, filter rheo.Filter, find func(rh
 	}
 }
 
-func (a *app) explainNoLetters(ctx context.Context, group *rheo.Group, f *deadLetterFilter) {
+func (a *app) explainNoLetters(ctx context.Context, groups groupList, f *deadLetterFilter) {
 	noteRespelled(a, "dead letter", f.event, func(corrected rheo.Filter) iter.Seq2[rheo.DeadLetter, error] {
-		return group.DeadLetters(ctx, corrected)
+		return findInEach(groups, func(g *rheo.Group) iter.Seq2[rheo.DeadLetter, error] { return g.DeadLetters(ctx, corrected) })
 	})
 }
 
-func (a *app) explainNoPending(ctx context.Context, group *rheo.Group, f *pendingSelection) {
+func (a *app) explainNoPending(ctx context.Context, groups groupList, f *pendingSelection) {
 	noteRespelled(a, "pending event", rheo.Filter{IDs: f.ids, Keys: f.keys, Types: f.types}, func(corrected rheo.Filter) iter.Seq2[rheo.Event, error] {
 		selection := pendingSelection{ids: corrected.IDs, keys: corrected.Keys, types: corrected.Types}
-		return selection.findPending(ctx, group, func(*rheo.PendingEvent) (isWanted bool, whyNot string) { return true, "" })
+		return findInEach(groups, func(g *rheo.Group) iter.Seq2[rheo.Event, error] {
+			return selection.findPending(ctx, g, func(*rheo.PendingEvent) (isWanted bool, whyNot string) { return true, "" })
+		})
 	})
 }
 
@@ -159,12 +161,12 @@ func findFirst(ctx context.Context, streams []*rheo.Stream, filter rheo.Filter) 
 }
 
 // refuseUnknownPaths protects commands that change events, because != with a misspelled path would select every event.
-func refuseUnknownPaths(ctx context.Context, stream *rheo.Stream, filter rheo.Filter) error {
+func refuseUnknownPaths(ctx context.Context, streams []*rheo.Stream, filter rheo.Filter) error {
 	for _, c := range filter.Where {
 		if c.Op != "!=" {
 			continue
 		}
-		if err := checkWherePath(ctx, []*rheo.Stream{stream}, c); err != nil {
+		if err := checkWherePath(ctx, streams, c); err != nil {
 			return fmt.Errorf("%w; nothing has changed", err)
 		}
 	}

@@ -152,8 +152,17 @@ type eventRow struct {
 // Formats for eventRow.first.
 const (
 	eventFormat      = "%9s  %8s  %-20s"
-	deadLetterFormat = "%9s  %8s  %-20s  %8s"
+	deadLetterFormat = "%s  %-20s  %8s" // starts with formatPlace
 )
+
+// formatPlace returns the title and the text of the columns that say where an event is. priority is empty unless the list
+// covers several. Both forms have the same width.
+func formatPlace(e *rheo.Event, priority string) (title, text string) {
+	if priority == "" {
+		return "PARTITION  SEQUENCE", fmt.Sprintf("%9d  %8d", e.Partition, e.Sequence)
+	}
+	return "PRIORITY   SEQUENCE", fmt.Sprintf("%-6s %12s", priority, fmt.Sprintf("%d:%d", e.Partition, e.Sequence))
+}
 
 func (p *eventPrinter) printEvent(e *rheo.Event) error {
 	if p.app.json {
@@ -164,12 +173,13 @@ func (p *eventPrinter) printEvent(e *rheo.Event) error {
 	return p.printRow(titles, eventRow{first, e.Type, e.Key, e.ID, string(e.Payload)})
 }
 
-func (p *eventPrinter) printDeadLetter(d *rheo.DeadLetter) error {
+func (p *eventPrinter) printDeadLetter(d *rheo.DeadLetter, priority string) error {
 	if p.app.json {
 		return writeJSON(p.w, d)
 	}
-	titles := eventRow{fmt.Sprintf(deadLetterFormat, "PARTITION", "SEQUENCE", "FAILED", "ATTEMPTS"), "TYPE", "KEY", "ID", "REASON"}
-	first := fmt.Sprintf(deadLetterFormat, strconv.Itoa(d.Partition), strconv.FormatInt(d.Sequence, 10), formatTime(d.FailedAt), strconv.Itoa(d.Attempts))
+	title, place := formatPlace(&d.Event, priority)
+	titles := eventRow{fmt.Sprintf(deadLetterFormat, title, "FAILED", "ATTEMPTS"), "TYPE", "KEY", "ID", "REASON"}
+	first := fmt.Sprintf(deadLetterFormat, place, formatTime(d.FailedAt), strconv.Itoa(d.Attempts))
 	return p.printRow(titles, eventRow{first, d.Type, d.Key, d.ID, d.Reason})
 }
 

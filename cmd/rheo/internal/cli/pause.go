@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -18,22 +19,24 @@ stream until the pause expires or until you run "rheo group resume".
 
 With --key, only the events with that key wait, and the others continue. With
 partition ordering, the events behind them wait, too. Keys are matched
-literally: there are no wildcards or prefixes.`
+literally: there are no wildcards or prefixes.
+
+` + queueHelp
 
 func (a *app) newGroupPauseCommand() *cobra.Command {
 	var reason string
 	var keys []string
 	var length time.Duration
-	cmd := a.newCommand("pause STREAM GROUP [flags]", "Pause delivery to a group, or for one key", cobra.ExactArgs(2),
-		func(ctx context.Context, args []string) error {
+	cmd := a.newGroupsCommand("pause", "Pause delivery to a group, or for one key", nil,
+		func(ctx context.Context, c *connection, groups groupList) error {
 			var until time.Time
 			if length > 0 {
 				until = time.Now().Add(length)
 			}
 			if len(keys) == 0 {
-				return a.changePause(ctx, args, func(g *rheo.Group) error { return g.Pause(ctx, reason, until) })
+				return a.changePause(ctx, groups, func(_ int, g *rheo.Group) error { return g.Pause(ctx, reason, until) })
 			}
-			return a.changeKeys(ctx, args, keys, describePauseEnd(reason, until), func(g *rheo.Group, key string) error {
+			return a.changeKeys(ctx, c, groups, keys, describePauseEnd(reason, until), func(g *rheo.Group, key string) error {
 				return g.PauseKey(ctx, key, reason, until)
 			})
 		})
@@ -47,51 +50,56 @@ func (a *app) newGroupPauseCommand() *cobra.Command {
 }
 
 const resumeHelp = `Resumes a paused group, and lifts any throttle that a handler has put on the
-whole group. Paused keys stay paused. With --key, it does the same for that key.`
+whole group. Paused keys stay paused. With --key, it does the same for that key.
+
+` + queueHelp
 
 func (a *app) newGroupResumeCommand() *cobra.Command {
 	var keys []string
-	cmd := a.newCommand("resume STREAM GROUP [flags]", "Resume delivery to a group, or for one key", cobra.ExactArgs(2),
-		func(ctx context.Context, args []string) error {
+	cmd := a.newGroupsCommand("resume", "Resume delivery to a group, or for one key", nil,
+		func(ctx context.Context, c *connection, groups groupList) error {
 			if len(keys) == 0 {
-				return a.changePause(ctx, args, func(g *rheo.Group) error { return g.Resume(ctx) })
+				return a.changePause(ctx, groups, func(_ int, g *rheo.Group) error { return g.Resume(ctx) })
 			}
-			return a.changeKeys(ctx, args, keys, "is not paused", func(g *rheo.Group, key string) error { return g.ResumeKey(ctx, key) })
+			return a.changeKeys(ctx, c, groups, keys, "is not paused", func(g *rheo.Group, key string) error { return g.ResumeKey(ctx, key) })
 		})
 	cmd.Long = resumeHelp
 	cmd.Flags().StringArrayVar(&keys, "key", nil, "resume only this `KEY`; you can repeat it")
 	return a.refuseEmptyFlags(cmd)
 }
 
-// changeKeys pauses or resumes keys of the group named in args. state describes the result, as in "is not paused".
-func (a *app) changeKeys(ctx context.Context, args, keys []string, state string, change func(g *rheo.Group, key string) error) error {
-	return a.withStore(ctx, func(c *connection) error {
-		group := c.Stream(args[0]).Group(args[1])
-		a.notePatterns(keys)
-		for _, key := range keys {
-			if key != strings.TrimSpace(key) {
-				a.printNote("The key %q begins or ends with a space, so this does not affect the key %q.", key, strings.TrimSpace(key))
-			}
-			err := change(group, key)
-			if err == nil && !a.json {
-				err = a.printText("key %q of group %s of stream %s %s", key, args[1], args[0], state)
-			}
-			if err != nil {
+// changeKeys pauses or resumes keys. state describes the result, as in "is not paused".
+func (a *app) changeKeys(
+	ctx context.Context, c *connection, groups groupList, keys []string, state string, change func(g *rheo.Group, key string) error,
+) error {
+	a.notePatterns(keys)
+	for _, key := range keys {
+		if key != strings.TrimSpace(key) {
+			a.printNote("The key %q begins or ends with a space, so this does not affect the key %q.", key, strings.TrimSpace(key))
+		}
+		err := groups.changeEach(func(_ int, g *rheo.Group) error {
+			if err := change(g, key); err != nil || a.json {
 				return err
 			}
-		}
-		info, err := group.Info(ctx)
+			return a.printText("key %q of group %s of stream %s %s", key, g.Name(), g.Stream().Name(), state)
+		})
 		if err != nil {
 			return err
 		}
-		if a.json {
-			return a.writeGroupJSON(ctx, c, &info, nil)
+	}
+	infos, err := groups.readInfos(ctx)
+	if err != nil {
+		return err
+	}
+	if a.json {
+		return a.writeGroupJSON(ctx, c, infos, nil)
+	}
+	for i := range infos {
+		if infos[i].Paused != "" {
+			err = errors.Join(err, a.printText("%s", describePause(&infos[i])))
 		}
-		if info.Paused == "" {
-			return nil
-		}
-		return a.printText("%s", describePause(&info))
-	})
+	}
+	return err
 }
 
 // notePatterns warns about keys that look like wildcard patterns. They are valid keys, so we can't reject them.
@@ -104,22 +112,27 @@ func (a *app) notePatterns(keys []string) {
 	}
 }
 
-func (a *app) changePause(ctx context.Context, args []string, change func(*rheo.Group) error) error {
-	return a.withStore(ctx, func(c *connection) error {
-		group := c.Stream(args[0]).Group(args[1])
-		if err := change(group); err != nil {
-			return err
+func (a *app) changePause(ctx context.Context, groups groupList, change func(int, *rheo.Group) error) error {
+	if err := groups.changeEach(change); err != nil {
+		return err
+	}
+	infos, err := groups.readInfos(ctx)
+	if err != nil {
+		return err
+	}
+	var lines []string
+	for i := range infos {
+		lines = append(lines, describePause(&infos[i]))
+	}
+	total := sumGroups(infos)
+	err = a.printResult(total, "%s\n%s unfinished, %s of them in flight",
+		strings.Join(lines, "\n"), countOf(total.Unfinished, "event"), formatNumber(total.InFlight))
+	for i, group := range groups {
+		if infos[i].Paused == "" { // resuming the group leaves its keys paused
+			a.notePauses(ctx, group, reasons.ReadPauses(ctx, group, &infos[i]))
 		}
-		info, err := group.Info(ctx)
-		if err != nil {
-			return err
-		}
-		if info.Paused == "" { // resuming the group leaves its keys paused
-			defer a.notePauses(group, reasons.ReadPauses(ctx, group, &info))
-		}
-		return a.printResult(info, "%s\n%s unfinished, %s of them in flight",
-			describePause(&info), countOf(info.Unfinished, "event"), formatNumber(info.InFlight))
-	})
+	}
+	return err
 }
 
 func describePause(g *rheo.GroupInfo) string {

@@ -21,13 +21,13 @@ func readPauses(ctx context.Context, group *rheo.Group) reasons.Pauses {
 }
 
 // notePauses says what has to wait, and how to end the wait. It prints nothing if there are no pauses.
-func (a *app) notePauses(group *rheo.Group, pauses reasons.Pauses) {
+func (a *app) notePauses(ctx context.Context, group *rheo.Group, pauses reasons.Pauses) {
 	const mostKeys = 3 // as many as the note names
 	if pauses.IsEmpty() {
 		return
 	}
 	a.printNote("%s", pauses)
-	args := []string{group.Stream().Name(), group.Name()}
+	args := nameAlone(ctx, group)
 	if pauses.Group != "" {
 		a.suggest("To resume the group", "group resume", args)
 	}
@@ -53,7 +53,7 @@ func (a *app) noteJobPauses(ctx context.Context, c *connection, filter jobs.Filt
 	}
 	for _, name := range groups {
 		group := c.Stream(name[0]).Group(name[1])
-		a.notePauses(group, readPauses(ctx, group).Delaying(keys[name]...))
+		a.notePauses(ctx, group, readPauses(ctx, group).Delaying(keys[name]...))
 	}
 }
 

@@ -32,31 +32,31 @@ type redrive struct {
 	filter     deadLetterFilter
 	outOfOrder bool
 	confirmed  bool
-	group      *rheo.Group
-	pauses     reasons.Pauses    // those that hold back what was redriven
-	plan       *redriveplan.Plan // nil unless dead letters were left
+	outcomes   []redriveOutcome // one for each group
+}
+
+type redriveOutcome struct {
+	group    *rheo.Group
+	selected []rheo.Event
+	pauses   reasons.Pauses    // those that hold back what was redriven
+	plan     *redriveplan.Plan // nil unless dead letters were left
 }
 
 func (a *app) newRedriveCommand() *cobra.Command {
 	var r redrive
-	cmd := a.newRepairCommand("redrive", "Redeliver dead letters to the group", &repair{
+	cmd := a.newRepairCommand("redrive", "Redeliver dead letters to the group", r.filter.isByPosition, &repair{
 		thing: "dead letter", result: "%s of stream %s will be delivered to group %s again", field: "redriven",
 		ids: &r.filter.event.IDs, keys: &r.filter.event.Keys, filter: &r.filter.event, find: r.filter.findEvents,
-		noteSelection: func(args []string) { a.noteFailureTimes(&r.filter, "redrive", args) },
-		checkSelection: func(ctx context.Context, group *rheo.Group, events []rheo.Event) error {
-			return a.confirmStranding(ctx, &r, group, events)
-		},
-		change: r.sendLetters,
-		addFields: func(ctx context.Context, group *rheo.Group, result map[string]any) {
+		noteSelection:  func() { a.noteFailureTimes(&r.filter, "redrive") },
+		checkSelection: func(ctx context.Context, parts []repairPart) error { return a.confirmStranding(ctx, &r, parts) },
+		change:         r.sendLetters,
+		addFields: func(ctx context.Context, groups groupList, result map[string]any) {
 			result["left"] = r.countLeft()
 			if r.outOfOrder {
-				a.noteDisorder(ctx, group)
+				a.noteDisorder(ctx, groups)
 			}
 		},
-		explainRest: func(events []rheo.Event) error {
-			a.notePauses(r.group, r.pauses)
-			return a.explainLeft(&r, events)
-		},
+		explainRest: func(ctx context.Context, groups groupList) error { return a.explainLeft(ctx, &r, groups) },
 	})
 	cmd.Long = redriveHelp
 	cmd.Example = `  rheo redrive orders billing --reason 'card service'
@@ -68,14 +68,21 @@ func (a *app) newRedriveCommand() *cobra.Command {
 }
 
 // confirmStranding warns if the redrive will overtake dead letters that aren't selected. A script goes on after the warning.
-func (a *app) confirmStranding(ctx context.Context, r *redrive, group *rheo.Group, events []rheo.Event) error {
-	if len(events) == 0 {
+func (a *app) confirmStranding(ctx context.Context, r *redrive, parts []repairPart) error {
+	var warnings []string
+	for _, part := range parts {
+		warning, err := redriveplan.DescribeStranded(ctx, part.group, lettersOf(part.events))
+		if err != nil {
+			return err
+		}
+		if warning != "" {
+			warnings = append(warnings, labelWithPriority(part.priority, warning))
+		}
+	}
+	if len(warnings) == 0 {
 		return nil
 	}
-	warning, err := redriveplan.DescribeStranded(ctx, group, lettersOf(events))
-	if err != nil || warning == "" {
-		return err
-	}
+	warning := strings.Join(warnings, "\n")
 	if r.confirmed || !a.canAsk {
 		a.printNote("%s", warning)
 		return nil
@@ -88,49 +95,70 @@ func (r *redrive) sendLetters(ctx context.Context, _ *connection, group *rheo.Gr
 		ctx = rheo.AllowOutOfOrder(ctx)
 	}
 	n, err := group.Redrive(ctx, lettersOf(events)...)
-	r.plan = redriveplan.New(ctx, group, err)
+	o := redriveOutcome{group: group, selected: events, plan: redriveplan.New(ctx, group, err)}
 	if n > 0 {
-		r.group = group
-		r.pauses = readPauses(ctx, group).DelayingLetters(r.plan.DropLeft(lettersOf(events)))
+		o.pauses = readPauses(ctx, group).DelayingLetters(o.plan.DropLeft(lettersOf(events)))
 	}
-	if r.plan != nil { // the command first prints its result, and then fails in explainLeft
+	r.outcomes = append(r.outcomes, o)
+	if o.plan != nil { // the command first prints its result, and then fails in explainLeft
 		return int64(n), nil
 	}
 	return int64(n), err
 }
 
-func (r *redrive) countLeft() int {
-	if r.plan == nil {
-		return 0
+func (r *redrive) countLeft() (n int) {
+	for _, o := range r.outcomes {
+		if o.plan != nil {
+			n += len(o.plan.Left)
+		}
 	}
-	return len(r.plan.Left)
+	return n
 }
 
 // noteDisorder leaves a trace in a script's output, for somebody who later finds stale data.
-func (a *app) noteDisorder(ctx context.Context, group *rheo.Group) {
-	info, err := group.Info(ctx)
-	if err == nil && info.Config.Ordering != rheo.OrderingNone {
-		a.printNote("With --out-of-order, a dead letter can arrive after later events of its %s.", info.Config.Ordering)
+func (a *app) noteDisorder(ctx context.Context, groups groupList) {
+	for _, group := range groups {
+		info, err := group.Info(ctx)
+		if err == nil && info.Config.Ordering != rheo.OrderingNone {
+			a.printNote("With --out-of-order, a dead letter can arrive after later events of its %s.", info.Config.Ordering)
+			return
+		}
 	}
 }
 
-// explainLeft returns an error with both ways on, or nil if all the selected events were redriven.
-func (a *app) explainLeft(r *redrive, selected []rheo.Event) error {
-	if r.plan == nil {
+// explainLeft names the pauses that hold back the redriven events. It returns an error with both ways on, or nil if all the
+// selected events were redriven.
+func (a *app) explainLeft(ctx context.Context, r *redrive, groups groupList) error {
+	var problems, advice []string
+	for i := range r.outcomes {
+		o := &r.outcomes[i]
+		a.notePauses(ctx, o.group, o.pauses)
+		if o.plan != nil {
+			problems = append(problems, labelWithPriority(groups.namePriority(o.group.Stream().Name()), o.plan.Problem))
+			advice = append(advice, a.adviseOnLeft(ctx, r.filter, o))
+		}
+	}
+	if len(problems) == 0 {
 		return nil
 	}
-	rest := r.filter
+	return withAdvice(errors.New(strings.Join(problems, "\n")), "%s", strings.Join(advice, "\n"))
+}
+
+func (a *app) adviseOnLeft(ctx context.Context, rest deadLetterFilter, o *redriveOutcome) string {
 	if len(rest.event.IDs) > 0 { // an ID that is no longer a dead letter would fail the command
-		rest.event.IDs = r.listLeftIDs(selected)
+		rest.event.IDs = o.listLeftIDs()
 	}
-	again := append([]string{"redrive", quoteWord(a.args[0]), quoteWord(a.args[1])}, rest.formatFlags()...)
+	names := nameAlone(ctx, o.group)
+	again := append([]string{"redrive", quoteWord(names[0]), quoteWord(names[1])}, rest.formatFlags()...)
 	var inOrder []string
-	for _, step := range r.plan.Steps {
+	for _, step := range o.plan.Steps {
+		if len(step.Arguments) > 0 { // the first is always the stream
+			step.Arguments = slices.Concat(names[:1], step.Arguments[1:])
+		}
 		inOrder = append(inOrder, a.formatStep(&step, again))
 	}
 	outOfOrder := slices.Concat(again, []string{"--out-of-order"})
-	return withAdvice(errors.New(r.plan.Problem), "%s\nIf an old event cannot overwrite newer data:\n  %s",
-		strings.Join(inOrder, "\n"), a.formatCommand(outOfOrder...))
+	return strings.Join(inOrder, "\n") + "\nIf an old event cannot overwrite newer data:\n  " + a.formatCommand(outOfOrder...)
 }
 
 // formatStep takes the words of the command that repeats the redrive.
@@ -155,10 +183,10 @@ func (a *app) formatStep(step *redriveplan.Step, again []string) string {
 }
 
 // listLeftIDs relies on both lists being in log order.
-func (r *redrive) listLeftIDs(selected []rheo.Event) (ids []string) {
-	left := r.plan.Left
-	for i := range selected {
-		e := &selected[i]
+func (o *redriveOutcome) listLeftIDs() (ids []string) {
+	left := o.plan.Left
+	for i := range o.selected {
+		e := &o.selected[i]
 		if len(left) > 0 && left[0].Partition == e.Partition && left[0].Sequence == e.Sequence {
 			ids = append(ids, e.ID)
 			left = left[1:]

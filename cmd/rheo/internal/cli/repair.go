@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/reasons"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -29,6 +31,7 @@ type repair struct {
 	result string
 	// pausedResult replaces result if a pause holds back the events. It is empty if the command delivers nothing.
 	pausedResult string
+	remark       string // follows the success message. Optional.
 	field        string // the JSON field for the number of changed events
 
 	ids, keys *[]string         // the values of --id and --key
@@ -36,71 +39,65 @@ type repair struct {
 	pending   *pendingSelection // nil if the command doesn't select pending events
 	find      func(ctx context.Context, group *rheo.Group) iter.Seq2[rheo.Event, error]
 	// noteSelection prints notes about what find has selected, before anything changes. Optional.
-	noteSelection func(args []string)
+	noteSelection func()
 	// checkSelection can stop the command before anything changes. Optional.
-	checkSelection func(ctx context.Context, group *rheo.Group, events []rheo.Event) error
+	checkSelection func(ctx context.Context, parts []repairPart) error
 	// change returns how many events it changed.
 	change func(ctx context.Context, c *connection, group *rheo.Group, events []rheo.Event) (int64, error)
 	// addFields runs after the change, and adds to the JSON result. It may be nil.
-	addFields func(ctx context.Context, group *rheo.Group, result map[string]any)
+	addFields func(ctx context.Context, groups groupList, result map[string]any)
 	// explainRest runs after the result is printed, and returns an error if change has left some of the events. Optional.
-	explainRest func(events []rheo.Event) error
+	explainRest func(ctx context.Context, groups groupList) error
 }
 
-func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
+// repairPart is the part of a repair that concerns one group.
+type repairPart struct {
+	group    *rheo.Group
+	priority string // empty if there is no other part
+	events   []rheo.Event
+	changed  int64
+}
+
+func (a *app) newRepairCommand(name, short string, isByPosition func() bool, r *repair) *cobra.Command {
 	var confirmed bool
-	cmd := a.newCommand(name+" STREAM GROUP [flags]", short, cobra.ExactArgs(2), func(ctx context.Context, args []string) error {
-		return a.withStore(ctx, func(c *connection) error {
-			group := c.Stream(args[0]).Group(args[1])
-			events, err := a.findEvents(ctx, group, r)
-			if r.noteSelection != nil { // even after an error, because the notes can explain why an --id matched nothing
-				r.noteSelection(args)
-			}
-			if err != nil {
-				return err
-			}
-			if r.filter != nil && len(events) == 0 {
-				a.explainNoMatch(ctx, group.Stream(), *r.filter)
-			} else if r.filter != nil {
-				if err := refuseUnknownPaths(ctx, group.Stream(), *r.filter); err != nil {
-					return err
-				}
-			}
-			if r.warning != "" && len(events) > 0 && !confirmed {
-				if err := r.noteRisks(ctx, group, events); err != nil {
-					return err
-				}
-				if err := a.confirm(ctx, fmt.Sprintf(r.warning, countOf(len(events), r.thing), args[1])); err != nil {
-					return err
-				}
-			}
-			if r.checkSelection != nil {
-				if err := r.checkSelection(ctx, group, events); err != nil {
-					return err
-				}
-			}
-			n, err := a.changeInSteps(ctx, name, int64(len(events)), func(ctx context.Context) (int64, error) {
-				return r.change(ctx, c, group, events)
+	cmd := a.newGroupsCommand(name, short, isByPosition, func(ctx context.Context, c *connection, groups groupList) error {
+		parts, err := a.findParts(ctx, groups, r)
+		if r.noteSelection != nil { // even after an error, because the notes can explain why an --id matched nothing
+			r.noteSelection()
+		}
+		if err != nil {
+			return err
+		}
+		if err := a.checkRepair(ctx, groups, r, parts, confirmed); err != nil {
+			return err
+		}
+		var changed int64
+		err = groups.changeEach(func(i int, group *rheo.Group) (err error) {
+			part := &parts[i]
+			part.changed, err = a.changeInSteps(ctx, name, int64(len(part.events)), func(ctx context.Context) (int64, error) {
+				return r.change(ctx, c, group, part.events)
 			})
-			if err != nil {
-				return err
-			}
-			if n == 0 {
-				a.notePatterns(*r.keys)
-			}
-			if n == 0 && r.pending != nil {
-				a.explainNoPending(ctx, group, r.pending)
-			}
-			result := map[string]any{"stream": args[0], "group": args[1], r.field: n}
-			if r.addFields != nil {
-				r.addFields(ctx, group, result)
-			}
-			err = a.printRepaired(ctx, group, r, events, result, n)
-			if err != nil || r.explainRest == nil {
-				return err
-			}
-			return r.explainRest(events)
+			changed += part.changed
+			return err
 		})
+		if err != nil {
+			return err
+		}
+		if changed == 0 {
+			a.notePatterns(*r.keys)
+		}
+		if changed == 0 && r.pending != nil {
+			a.explainNoPending(ctx, groups, r.pending)
+		}
+		result := map[string]any{"stream": groups[0].Stream().Name(), "group": groups[0].Name(), r.field: changed}
+		if r.addFields != nil {
+			r.addFields(ctx, groups, result)
+		}
+		err = a.printRepaired(ctx, r, parts, result)
+		if err != nil || r.explainRest == nil {
+			return err
+		}
+		return r.explainRest(ctx, groups)
 	})
 	if r.warning != "" {
 		addConfirm(cmd, &confirmed)
@@ -108,16 +105,77 @@ func (a *app) newRepairCommand(name, short string, r *repair) *cobra.Command {
 	return a.refuseEmptyFlags(cmd)
 }
 
-func (a *app) printRepaired(ctx context.Context, group *rheo.Group, r *repair, events []rheo.Event, result map[string]any, n int64) error {
-	format := r.result
-	if r.pausedResult != "" {
-		pauses := readPauses(ctx, group).OfKeys(append(listKeys(events), *r.keys...)...)
-		if !pauses.IsEmpty() {
+// checkRepair explains an empty selection, refuses a mistaken one, and asks before a destructive repair.
+func (a *app) checkRepair(ctx context.Context, groups groupList, r *repair, parts []repairPart, confirmed bool) error {
+	parts = slices.DeleteFunc(slices.Clone(parts), func(p repairPart) bool { return len(p.events) == 0 })
+	if len(parts) == 0 {
+		if r.filter != nil {
+			a.explainNoMatchIn(ctx, groups.listStreams(), *r.filter)
+		}
+		return nil
+	}
+	if r.filter != nil {
+		if err := refuseUnknownPaths(ctx, groups.listStreams(), *r.filter); err != nil {
+			return err
+		}
+	}
+	if r.warning != "" && !confirmed {
+		for _, part := range parts {
+			if err := r.noteRisks(ctx, part.group, part.events); err != nil {
+				return err
+			}
+		}
+		if err := a.confirm(ctx, fmt.Sprintf(r.warning, countParts(parts, r.thing), groups[0].Name())); err != nil {
+			return err
+		}
+	}
+	if r.checkSelection == nil {
+		return nil
+	}
+	return r.checkSelection(ctx, parts)
+}
+
+// countParts returns a text such as "3 events", or "3 events (1 normal and 2 high)" for a queue.
+func countParts(parts []repairPart, thing string) string {
+	total := 0
+	var counts []string
+	for _, part := range parts {
+		total += len(part.events)
+		counts = append(counts, formatNumber(len(part.events))+" "+part.priority)
+	}
+	if parts[0].priority == "" {
+		return countOf(total, thing)
+	}
+	return countOf(total, thing) + " (" + joinWithAnd(counts) + ")"
+}
+
+func (a *app) printRepaired(ctx context.Context, r *repair, parts []repairPart, result map[string]any) error {
+	var lines []string
+	var priorities []map[string]any
+	pauses := make([]reasons.Pauses, len(parts))
+	for i, part := range parts {
+		format := r.result
+		if r.pausedResult != "" {
+			pauses[i] = readPauses(ctx, part.group).OfKeys(append(listKeys(part.events), *r.keys...)...)
+		}
+		if !pauses[i].IsEmpty() {
 			format = r.pausedResult
 		}
-		defer a.notePauses(group, pauses)
+		stream := part.group.Stream().Name()
+		lines = append(lines, fmt.Sprintf(format, countOf(part.changed, r.thing), stream, part.group.Name()))
+		priorities = append(priorities, map[string]any{"stream": stream, r.field: part.changed})
 	}
-	return a.printResult(result, format, countOf(n, r.thing), group.Stream().Name(), group.Name())
+	if len(parts) > 1 {
+		result["priorities"] = priorities
+	}
+	if r.remark != "" {
+		lines = append(lines, r.remark)
+	}
+	err := a.printResult(result, "%s", strings.Join(lines, "\n"))
+	for i, part := range parts {
+		a.notePauses(ctx, part.group, pauses[i])
+	}
+	return err
 }
 
 // changeInSteps runs change with a progress bar. total is countOnly if the number of events is unknown. If change fails
@@ -133,39 +191,43 @@ func (a *app) changeInSteps(ctx context.Context, label string, total int64, chan
 	return n, err
 }
 
-// findEvents returns the events to repair, without their payloads. An --id that matches nothing is probably a typo, so
-// it fails the command before anything changes.
-func (a *app) findEvents(ctx context.Context, group *rheo.Group, r *repair) ([]rheo.Event, error) {
+// findParts returns each group's events to repair, without their payloads. An --id that matches nothing is probably a
+// typo, so it fails the command before anything changes.
+func (a *app) findParts(ctx context.Context, groups groupList, r *repair) ([]repairPart, error) {
 	var found atomic.Int64
 	bar := a.showProgress("reading", countOnly, found.Load)
 	defer bar.stop()
-	var events []rheo.Event
-	for event, err := range r.find(ctx, group) {
-		if err != nil {
-			return nil, err
+	missing := slices.Clone(*r.ids)
+	var parts []repairPart
+	for _, group := range groups {
+		part := repairPart{group: group, priority: groups.namePriority(group.Stream().Name())}
+		for event, err := range r.find(ctx, group) {
+			if err != nil {
+				return nil, err
+			}
+			event.Payload = nil
+			event.Metadata = nil
+			part.events = append(part.events, event)
+			missing = slices.DeleteFunc(missing, func(id string) bool { return id == event.ID })
+			found.Add(1)
 		}
-		event.Payload = nil
-		event.Metadata = nil
-		events = append(events, event)
-		found.Add(1)
+		parts = append(parts, part)
 	}
-	for _, id := range *r.ids {
-		if !slices.ContainsFunc(events, func(e rheo.Event) bool { return e.ID == id }) {
-			return nil, r.explainMissing(ctx, group, id)
-		}
+	if len(missing) > 0 {
+		return nil, r.explainMissing(ctx, groups, missing[0])
 	}
-	return events, nil
+	return parts, nil
 }
 
-// explainMissing returns the error for an --id that matched nothing, pointing out if the event does exist in the
-// stream.
-func (r *repair) explainMissing(ctx context.Context, group *rheo.Group, id string) error {
-	if r.thing == "event" {
+// explainMissing returns the error for an --id that matched nothing, pointing out if the event does exist in a stream.
+func (r *repair) explainMissing(ctx context.Context, groups groupList, id string) error {
+	hasEvent := func(group *rheo.Group) bool {
 		stored, err := findByID(ctx, group.Stream(), id)
-		if err == nil && len(stored) > 0 {
-			return fmt.Errorf("nothing has changed, because the event %q is finished, is a dead letter, has not been delivered yet, "+
-				"or does not match the other flags", id)
-		}
+		return err == nil && len(stored) > 0
+	}
+	if r.thing == "event" && slices.ContainsFunc(groups, hasEvent) {
+		return fmt.Errorf("nothing has changed, because the event %q is finished, is a dead letter, has not been delivered yet, "+
+			"or does not match the other flags", id)
 	}
 	return fmt.Errorf("there is no such %s with the ID %q; nothing has changed", r.thing, id)
 }
@@ -180,11 +242,11 @@ selection, use the same flags with "rheo dead-letters".
 
 func (a *app) newDiscardCommand() *cobra.Command {
 	var filter deadLetterFilter
-	cmd := a.newRepairCommand("discard", "Remove dead letters", &repair{
+	cmd := a.newRepairCommand("discard", "Remove dead letters", filter.isByPosition, &repair{
 		thing: "dead letter", result: "removed %s of stream %s from group %s", field: "discarded",
 		warning: "this removes %s of group %s, and their reasons are lost", noteRisks: a.noteLastCopies,
 		ids: &filter.event.IDs, keys: &filter.event.Keys, filter: &filter.event, find: filter.findEvents,
-		noteSelection: func(args []string) { a.noteFailureTimes(&filter, "discard", args) },
+		noteSelection: func() { a.noteFailureTimes(&filter, "discard") },
 		change: func(ctx context.Context, _ *connection, group *rheo.Group, events []rheo.Event) (int64, error) {
 			n, err := group.Discard(ctx, lettersOf(events)...)
 			return int64(n), err
@@ -220,11 +282,13 @@ an open circuit breaker. Their attempt counts are not reset. Use it when the
 cause is fixed. Without flags, it applies to all such events of the group.
 
 With --key alone, it also lifts any throttle that a handler has put on that key.
-It ends no pause, so the events of a paused group or key still have to wait.`
+It ends no pause, so the events of a paused group or key still have to wait.
+
+` + queueHelp
 
 func (a *app) newRetryNowCommand() *cobra.Command {
 	var filter pendingSelection
-	cmd := a.newRepairCommand("retry-now", "Retry events now, whatever their backoff or circuit breaker", &repair{
+	cmd := a.newRepairCommand("retry-now", "Retry events now, whatever their backoff or circuit breaker", filter.isByPosition, &repair{
 		thing: "event", result: "%s of stream %s will be delivered to group %s at once", field: "retried",
 		pausedResult: "skipped the backoff of %s of stream %s in group %s",
 		ids:          &filter.ids, keys: &filter.keys, pending: &filter, find: filter.findDelayed,

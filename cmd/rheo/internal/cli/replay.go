@@ -50,7 +50,7 @@ func (a *app) newReplayCommand() *cobra.Command {
 
 func (a *app) replayEvents(ctx context.Context, group *rheo.Group, filter rheo.Filter, conditions []string) error {
 	stream := group.Stream()
-	if err := refuseUnknownPaths(ctx, stream, filter); err != nil {
+	if err := refuseUnknownPaths(ctx, []*rheo.Stream{stream}, filter); err != nil {
 		return err
 	}
 	var finished *finishedJobs
@@ -79,7 +79,7 @@ func (a *app) replayEvents(ctx context.Context, group *rheo.Group, filter rheo.F
 		a.explainNoMatch(ctx, stream, filter)
 	}
 	if n > 0 {
-		defer a.notePauses(group, readPauses(ctx, group).Delaying(filter.Keys...))
+		defer a.notePauses(ctx, group, readPauses(ctx, group).Delaying(filter.Keys...))
 	}
 	text := fmt.Sprintf("%s of stream %s will be delivered to group %s again", countOf(n, "event"), stream.Name(), group.Name())
 	switch {

@@ -61,7 +61,7 @@ func (a *app) replaySkipped(ctx context.Context, group *rheo.Group, confirmed bo
 		}
 	}
 	if result.Replayed > 0 {
-		defer a.notePauses(group, readPauses(ctx, group))
+		defer a.notePauses(ctx, group, readPauses(ctx, group))
 	}
 	return a.printResult(result, "%s of stream %s will be delivered to group %s", countOf(result.Replayed, "skipped event"), info.Stream, info.Name)
 }

@@ -144,7 +144,7 @@ func (r *reader) run(words string) string {
 
 	cmd, rest, err := (&app{stores: storeKinds}).newRootCommand().Find(strings.Fields(line)[1:])
 	must(r.t, err)
-	if len(rest) == 0 && strings.Contains(cmd.Use, " STREAM GROUP") {
+	if len(rest) == 0 && strings.Contains(strings.Replace(cmd.Use, "STREAM [GROUP", "STREAM GROUP", 1), " STREAM GROUP") {
 		line += " orders " + r.groupName
 	}
 	return r.paste(regexp.MustCompile(`\b[A-Z]{2,}\b`).ReplaceAllStringFunc(line, func(placeholder string) string {

@@ -186,6 +186,9 @@ func (a *app) withStoreFor(ctx context.Context, p purpose, f func(c *connection)
 		return err
 	}
 	defer func() { err = errors.Join(err, c.close()) }()
+	if err := a.resolveOneStream(ctx, c.Client); err != nil {
+		return err
+	}
 	if a.watch || a.watchInterval > 0 {
 		err = a.watchOutput(ctx, func() error { return f(c) })
 	} else {

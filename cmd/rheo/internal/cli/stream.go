@@ -158,7 +158,6 @@ func (a *app) newStreamInfoCommand() *cobra.Command {
 					return err
 				}
 			}
-			a.noteOtherClasses(ctx, c.Stream(args[0]), "These numbers do not include")
 			a.noteOverdue(ctx, c.Stream(args[0]), &info)
 			if n := countScheduled(ctx, c.Stream(args[0])); n > 0 {
 				a.suggest(countOf(n, "scheduled event")+" not included", "scheduled", args)
@@ -228,7 +227,6 @@ func (a *app) newStreamDeleteCommand() *cobra.Command {
 					return err
 				}
 				a.noteConsumers(groups...)
-				a.noteOtherClasses(ctx, stream, "This does not delete")
 				a.logLevel = slog.LevelError // the library would log the same warning
 				if !confirmed {
 					a.noteUnfinished(groups)

@@ -34,6 +34,13 @@ func (t *table) add(cells ...string) {
 	t.rows = append(t.rows, row)
 }
 
+func (t *table) dropFirstColumn() {
+	t.isNumber = t.isNumber[1:]
+	for i := range t.rows {
+		t.rows[i] = t.rows[i][1:]
+	}
+}
+
 // printTable fits a table to the terminal. It truncates only the last column, and never numbers. If any other cell
 // overflows, its row continues on the next line. In a pipe, rows are neither wrapped nor truncated.
 func (a *app) printTable(t *table) error {

@@ -27,6 +27,10 @@ Progress goes to stderr every 5 seconds, with what is wrong and when the backlog
 will be done. If --timeout expires, the exit code is 1, and the message says
 what the group is still waiting for.
 
+` + queueHelp + `
+A position other than "end" covers only one priority. A job that is added later
+does not prolong the wait, even if it is the last job of a batch.
+
 ` + positionHelp
 
 // waitRequest says what to wait for: the event with the given id if that is set, or else the position.
@@ -40,12 +44,18 @@ type waitRequest struct {
 
 func (a *app) newWaitCommand() *cobra.Command {
 	r := waitRequest{position: rheo.End}
-	cmd := a.newCommand("wait STREAM GROUP [POSITION] [flags]", "Wait until a group has caught up, or has finished an event", cobra.RangeArgs(2, 3),
+	cmd := a.newCommand("wait STREAM [GROUP [POSITION]] [flags]", "Wait until a group has caught up, or has finished an event", cobra.RangeArgs(1, 3),
 		func(ctx context.Context, args []string) error {
 			if err := r.readArguments(args); err != nil {
 				return err
 			}
-			return a.withStore(ctx, func(c *connection) error { return a.waitForGroup(ctx, c.Stream(args[0]).Group(args[1]), &r) })
+			return a.withStore(ctx, func(c *connection) error {
+				groups, err := a.resolveGroups(ctx, c.Client, args, r.position != rheo.End)
+				if err != nil {
+					return err
+				}
+				return a.waitForGroups(ctx, groups, &r)
+			})
 		})
 	cmd.Long = waitHelp
 	cmd.Example = `  rheo wait orders search-v2 --timeout 2h --fail-on-dead-letters
@@ -75,21 +85,25 @@ func (r *waitRequest) readArguments(args []string) error {
 	return nil
 }
 
-func (a *app) waitForGroup(ctx context.Context, group *rheo.Group, r *waitRequest) error {
+func (a *app) waitForGroups(ctx context.Context, groups groupList, r *waitRequest) error {
 	reporting, stopReports := context.WithCancel(ctx)
 	var reports sync.WaitGroup
-	reports.Go(func() { a.reportUnfinished(reporting, group) })
-	waitErr := r.wait(ctx, group)
+	reports.Go(func() { a.reportUnfinished(reporting, groups) })
+	awaited, waitErr := r.waitForAll(ctx, groups)
 	stopReports()
 	reports.Wait()
 	if errors.Is(waitErr, rheo.ErrDeadLetter) {
-		command := a.formatCommand("dead-letters", quoteWord(group.Stream().Name()), quoteWord(group.Name()))
+		names := []string{a.args[0], groups[0].Name()}
+		if len(groups) == 1 {
+			names = nameAlone(ctx, groups[0])
+		}
+		command := a.formatCommand("dead-letters", quoteWord(names[0]), quoteWord(names[1]))
 		return withAdvice(waitErr, "Fix the cause, redeliver the dead letters, and wait again. To see them:\n  %s", command)
 	}
 	if waitErr != nil && !errors.Is(waitErr, rheo.ErrNotFound) {
 		return waitErr
 	}
-	info, err := group.Info(ctx)
+	infos, err := awaited.readInfos(ctx)
 	switch {
 	case err != nil:
 		return err
@@ -97,17 +111,63 @@ func (a *app) waitForGroup(ctx context.Context, group *rheo.Group, r *waitReques
 	case waitErr != nil:
 		return errors.New(waitErr.Error())
 	case r.id != "":
-		return a.printAwaitedEvent(ctx, group, &info, r)
+		return a.printAwaitedEvent(ctx, awaited[0], &infos[0], r)
 	}
-	return a.printResult(info, "group %s of stream %s has caught up, with %s", info.Name, info.Stream, countOf(info.DeadLetters, "dead letter"))
+	var lines []string
+	for i := range infos {
+		g := &infos[i]
+		lines = append(lines, fmt.Sprintf("group %s of stream %s has caught up, with %s", g.Name, g.Stream, countOf(g.DeadLetters, "dead letter")))
+	}
+	return a.printResult(sumGroups(infos), "%s", strings.Join(lines, "\n"))
 }
 
-func (r *waitRequest) wait(ctx context.Context, group *rheo.Group) error {
+// waitForAll returns the groups that it has waited for. It waits for them concurrently, so that their ends are all those
+// at the start of the command, and a timeout names every priority that is behind.
+func (r *waitRequest) waitForAll(ctx context.Context, groups groupList) (awaited groupList, err error) {
 	if r.timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, r.timeout)
 		defer cancel()
 	}
+	awaited = groups
+	if r.id != "" && len(groups) > 1 {
+		awaited, err = r.findEvent(ctx, groups)
+		if err != nil {
+			return nil, err
+		}
+	}
+	errs := make([]error, len(awaited))
+	var waits sync.WaitGroup
+	for i, group := range awaited {
+		waits.Go(func() { errs[i] = r.wait(ctx, group) })
+	}
+	waits.Wait()
+	return awaited, errors.Join(errs...)
+}
+
+// findEvent returns the groups whose stream has the awaited event.
+func (r *waitRequest) findEvent(ctx context.Context, groups groupList) (found groupList, err error) {
+	filter := rheo.Filter{IDs: []string{r.id}}
+	if r.key != "" {
+		filter.Keys = []string{r.key}
+	}
+	for _, group := range groups {
+		n, err := countAll(findStored(ctx, group.Stream(), filter, 1))
+		if err != nil {
+			return nil, err
+		}
+		if n > 0 {
+			found = append(found, group)
+		}
+	}
+	if len(found) == 0 {
+		return nil, fmt.Errorf("no priority of the queue %q has such an event with the ID %q in its log; if it is scheduled, wait after it is due",
+			groups[0].Stream().Name(), r.id)
+	}
+	return found, nil
+}
+
+func (r *waitRequest) wait(ctx context.Context, group *rheo.Group) error {
 	if r.id == "" && r.failsOnDeadLetters {
 		return waitWithoutDeadLetters(ctx, group, r.position)
 	}
@@ -152,39 +212,41 @@ func waitWithoutDeadLetters(ctx context.Context, group *rheo.Group, position rhe
 	return nil
 }
 
-// reportUnfinished prints the group's progress until ctx is cancelled. It prints lines instead of a progress bar,
+// reportUnfinished prints the groups' progress until ctx is cancelled. It prints lines instead of a progress bar,
 // because a deploy script's output usually goes to a log.
-func (a *app) reportUnfinished(ctx context.Context, group *rheo.Group) {
+func (a *app) reportUnfinished(ctx context.Context, groups groupList) {
 	const (
 		firstDelay = 500 * time.Millisecond
 		interval   = 5 * time.Second
 	)
 	timer := time.NewTimer(firstDelay)
 	defer timer.Stop()
-	var findings []diagnosis.Finding
+	findings := make([][]diagnosis.Finding, len(groups))
 	for {
 		select {
 		case <-timer.C:
 		case <-ctx.Done():
 			return
 		}
-		states, err := a.readStates(ctx, group.Stream().Client(), listOne(ctx, group))
+		states, err := a.readStates(ctx, groups[0].Stream().Client(), func() ([]rheo.GroupInfo, error) { return groups.readInfos(ctx) })
 		switch {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
 			a.printError(err)
 		default:
-			diagnosed := newDiagnosedGroup(&states[0])
-			findings = a.printProgress(&diagnosed, findings)
+			for i := range states {
+				diagnosed := newDiagnosedGroup(&states[i])
+				findings[i] = a.printProgress(&diagnosed, groups.namePriority(diagnosed.Stream), findings[i])
+			}
 		}
 		timer.Reset(interval)
 	}
 }
 
 // printProgress prints the counts and any findings that are not in last. It returns the findings for the next call.
-func (a *app) printProgress(g *diagnosedGroup, last []diagnosis.Finding) []diagnosis.Finding {
-	a.printNote("%s", describeUnfinished(&g.GroupInfo))
+func (a *app) printProgress(g *diagnosedGroup, priority string, last []diagnosis.Finding) []diagnosis.Finding {
+	a.printNote("%s", labelWithPriority(priority, describeUnfinished(&g.GroupInfo)))
 	hasPrinted := false
 	for _, f := range sortFindings(*g) {
 		isKnown := slices.ContainsFunc(last, func(l diagnosis.Finding) bool { return l.Cause == f.Cause && l.Severity == f.Severity })
