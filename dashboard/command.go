@@ -11,18 +11,31 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/reasons"
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
 // Command returns a quoted command line for the named subcommand, such as "group pause".
 func (v *view) Command(name string, arguments []string, flags ...string) string {
+	if len(arguments) > 1 { // a page's command for a group must not reach the queue's other priorities
+		stream := reasons.JobTables(v.Progress.findJobTables).NameAlone(arguments[0], arguments[1])
+		arguments = slices.Concat([]string{stream}, arguments[1:])
+	}
 	flags = attachValues(flags)
 	words := slices.Concat(arguments, flags)
 	if slices.ContainsFunc(arguments, func(argument string) bool { return strings.HasPrefix(argument, "-") }) {
 		words = slices.Concat(flags, []string{"--"}, arguments)
 	}
 	return strings.TrimSpace(v.options.Command + " " + name + " " + formatCommand(words...))
+}
+
+func (p *progress) findJobTables(stream string) (tables []rheo.JobTable, exists bool) {
+	s := p.findStream(stream)
+	if s == nil {
+		return nil, false
+	}
+	return s.JobTables, true
 }
 
 // attachValues writes --key=--json for a value that rheo would otherwise refuse, because it looks as if an unset shell

@@ -64,6 +64,7 @@ type State struct {
 	laterLimits     []rheo.Limit
 	moreLaterLimits bool
 	missing         []string // the parts that a Reader could not read
+	nameAlone       string   // the stream's name in commands, or "" for its own
 }
 
 // Report is the diagnosis of a group.
@@ -107,7 +108,8 @@ type Finding struct {
 }
 
 // Command is a suggested invocation of the rheo command. Args and Value are not shell-quoted. TIME and RATE are
-// placeholders for values that you choose.
+// placeholders for values that you choose. For the normal priority of a job queue, a [Reader] makes the stream
+// QUEUE:normal, because the queue's name would cover its other priorities too.
 type Command struct {
 	Name  string   `json:"name"` // such as "group resume"
 	Args  []string `json:"args"`

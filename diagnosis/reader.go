@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/reasons"
 	"github.com/rheo-go/rheo/internal/rheohook"
 	"github.com/rheo-go/rheo/internal/storehook"
 	"github.com/rheo-go/rheo/internal/timing"
@@ -88,7 +89,26 @@ func (r Reader) Read(ctx context.Context, groups ...rheo.GroupInfo) ([]State, er
 	timing.ShareDeadline(ctx, len(states), func(ctx context.Context, i int) {
 		errs[i] = r.readDetails(ctx, &states[i], &used)
 	})
-	return states, cmp.Or(timelinesErr, schedulesErr, cmp.Or(errs...))
+	namesErr := r.readNames(ctx, states)
+	return states, cmp.Or(timelinesErr, schedulesErr, cmp.Or(errs...), namesErr)
+}
+
+// readNames finds out how the suggested commands must name each stream. It makes no store call if there are none.
+func (r Reader) readNames(ctx context.Context, states []State) error {
+	var streams []string
+	for i := range states {
+		if slices.ContainsFunc(Diagnose(&states[i]).Findings, func(f Finding) bool { return f.Command != nil }) {
+			streams = append(streams, states[i].Group.Stream)
+		}
+	}
+	tables, err := reasons.ReadJobTables(ctx, r.Client, streams...)
+	for i := range states {
+		states[i].nameAlone = tables.NameAlone(states[i].Group.Stream, states[i].Group.Name)
+	}
+	if errors.Is(err, rheo.ErrRefused) { // as in noteError
+		return nil
+	}
+	return err
 }
 
 // readDetails makes no store call for a healthy group without limits.

@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -49,7 +50,7 @@ func joinSentences(sentences ...string) string {
 }
 
 func (d *diagnosis) command(name string, flag ...string) *Command {
-	c := &Command{Name: name, Args: []string{d.g.Stream, d.g.Name}}
+	c := &Command{Name: name, Args: []string{cmp.Or(d.nameAlone, d.g.Stream), d.g.Name}}
 	if len(flag) == 2 {
 		c.Flag = flag[0]
 		c.Value = flag[1]
