@@ -4,9 +4,11 @@ package cli
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -179,4 +181,26 @@ func TestFailedChangeNamesPriorities(t *testing.T) {
 	errs := []error{nil, nil, errors.New("broken")}
 	err := groups.changeEach(func(i int, _ *rheo.Group) error { return errs[i] })
 	contains(t, err.Error(), "failed in the low priority, after changing normal and high: broken")
+}
+
+func TestStreamSetCoversPriorities(t *testing.T) {
+	t.Parallel()
+	q := newSQLite(t).openMail()
+	for _, step := range []struct{ name, age, want, note string }{
+		{"mail", "2d", "[48h0m0s 48h0m0s 48h0m0s]", "also applies to mail:low"},
+		{"mail:low", "1d", "[48h0m0s 48h0m0s 24h0m0s]", ""},
+		{"mail", "3d", "[72h0m0s 72h0m0s 24h0m0s]", "mail:low keeps limits of its own"},
+		{"mail:normal", "1h", "[1h0m0s 72h0m0s 24h0m0s]", ""},
+	} {
+		contains(t, q.run("stream", "set", step.name, "--max-age", step.age).stderr, step.note)
+		var ages []time.Duration
+		for _, stream := range decodeEach[rheo.StreamInfo](t, q.ok("stream", "list", "--json")) {
+			if strings.HasPrefix(stream.Name, "mail") {
+				ages = append(ages, stream.Config.MaxAge)
+			}
+		}
+		if fmt.Sprint(ages) != step.want {
+			t.Errorf("after setting %s to %s, the ages are %v, want %s", step.name, step.age, ages, step.want)
+		}
+	}
 }

@@ -61,7 +61,8 @@ func (a *app) newStreamSetCommand() *cobra.Command {
 		return a.withStore(ctx, func(c *connection) error { return a.ensureStream(ctx, c, args[0], &config, refuseMissing) })
 	})
 	cmd.Long = `Changes the limits of an existing stream. Limits that you omit stay as
-they are.
+they are. The name of a job queue covers each priority that has not been given
+that limit by its own name, such as mail:high or mail:normal.
 
 ` + limitsHelp + "\n\n" + revisionHelp
 	cmd.Example = `  rheo stream set orders --max-age 30d
@@ -71,12 +72,16 @@ they are.
 }
 
 func (a *app) ensureStream(ctx context.Context, c *connection, name string, config *rheo.StreamConfig, ifMissing whenMissing) error {
-	before, err := c.Stream(name).Info(ctx)
+	stream, err := resolveForLimits(ctx, c.Client, name, config)
+	if err != nil {
+		return err
+	}
+	before, err := stream.Info(ctx)
 	if err != nil && ifMissing == refuseMissing {
 		return err
 	}
 	existed := err == nil
-	stream, err := c.EnsureStream(ctx, name, config)
+	_, err = c.EnsureStream(ctx, stream.Name(), config)
 	if errors.Is(err, rheo.ErrConflict) {
 		flag := "--partitions"
 		if config.Partitions == 0 || config.Partitions == before.Config.Partitions {
@@ -101,7 +106,10 @@ func (a *app) ensureStream(ctx context.Context, c *connection, name string, conf
 	case existed:
 		text = "stream %s already exists, with %s"
 	}
-	return a.printResult(info, text, name, countOf(info.Config.Partitions, "partition"))
+	if err := a.printResult(info, text, name, countOf(info.Config.Partitions, "partition")); err != nil || len(info.JobTables) == 0 {
+		return err
+	}
+	return a.notePriorityLimits(ctx, c.Client, name, config)
 }
 
 func (a *app) newStreamListCommand() *cobra.Command {
