@@ -131,24 +131,40 @@ func (a *Admin) addMembers(ctx context.Context, record Record, r *jobtable.Row) 
 // first delivered, so Query, Page and Count leave it out.
 func (a *Admin) Query(ctx context.Context, filter Filter) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
-		const pageSize = 100
-		for cursor := ""; ; {
-			records, next, err := a.Page(ctx, filter, cursor, pageSize)
-			if err != nil {
-				yield(Record{}, err)
-				return
-			}
-			for i := range records {
-				if !yield(records[i], nil) {
-					return
-				}
-			}
-			if next == "" {
-				return
-			}
-			cursor = next
+		if err := a.query(ctx, &filter, yield); err != nil {
+			yield(Record{}, wrapError("find jobs", err))
 		}
 	}
+}
+
+// query reads long results one at a time, so that its memory doesn't depend on how many there are.
+func (a *Admin) query(ctx context.Context, filter *Filter, yield func(Record, error) bool) error {
+	s, err := a.selectJobs(ctx, filter, false)
+	if err != nil {
+		return err
+	}
+	s.search.FirstPage = 25 // many callers want only a few
+	for rows, err := range s.search.Pages(ctx) {
+		if err == nil {
+			rows, err = s.keepMatching(ctx, rows)
+		}
+		if err == nil {
+			rows, err = s.rereadMatching(ctx, rows, jobtable.WithShortResult)
+		}
+		if err != nil {
+			return err
+		}
+		for _, r := range rows {
+			current := []*jobtable.Row{r}
+			if r.Result == nil && !filter.OmitResults {
+				current, err = s.rereadMatching(ctx, current, jobtable.Whole)
+			}
+			if err != nil || len(current) > 0 && !yield(s.newRecord(current[0]), nil) {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // Page returns up to limit of the jobs of [Admin.Query], and the cursor of the next page, which is empty after the last
@@ -199,17 +215,12 @@ func (a *Admin) readPage(ctx context.Context, filter *Filter, cursor string, lim
 			break
 		}
 	}
-	whole, err := jobtable.Reread(ctx, matching, jobtable.Whole)
-	if err == nil { // a job may have changed since the first read
-		whole, err = s.keepMatching(ctx, whole)
-	}
+	whole, err := s.rereadMatching(ctx, matching, jobtable.Whole)
 	if err != nil {
 		return nil, "", err
 	}
 	for _, r := range whole {
-		if s.search.Selects(r) {
-			records = append(records, s.newRecord(r))
-		}
+		records = append(records, s.newRecord(r))
 	}
 	return records, next, nil
 }
@@ -229,7 +240,7 @@ func parseCursor(text string) (*jobtable.Cursor, error) {
 }
 
 // Count returns the number of matching jobs for each status. It stops counting a status at limit, unless that is 0. With
-// a limit, its cost doesn't depend on the size of the table, as long as the filter needs no scan.
+// a limit, its cost doesn't depend on the size of the table, as long as the filter needs no scan. Otherwise, see [Admin.Tally].
 func (a *Admin) Count(ctx context.Context, filter Filter, limit int) (map[Status]int, error) {
 	counts, err := a.count(ctx, &filter, limit)
 	return counts, wrapError("count jobs", err)

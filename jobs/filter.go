@@ -17,17 +17,22 @@ import (
 
 // Filter selects jobs. A job must match every field that is set, and the zero value selects all jobs.
 //
-// Streams, statuses, IDs, keys and times use an index. Groups, types and conditions are applied to the jobs that those
+// Streams, statuses, IDs, keys, batches and times use an index. Groups, types and conditions are applied to the jobs that those
 // leave, so on their own they scan the table.
 type Filter struct {
 	// Filter applies to the job's event, whose payload is the job's arguments. Its IDs may also be those of jobs, and
 	// Since and Before compare RunAt.
 	rheo.Filter
-	// Streams and Group select queues. A queue's own stream stands for all of its priorities. Default: all that the store has.
+	// Streams and Group select queues. A queue's name, such as "mail", stands for all of its priorities, and "mail:high",
+	// "mail:normal" or "mail:low" for one, unless another stream has that name. Default: all that the store has.
 	Streams []string
 	Group   string
 	// Statuses selects jobs that have one of these statuses.
 	Statuses []Status
+	// BatchID selects the members of a batch, including erased ones, by the ID of its last job.
+	BatchID string
+	// OmitResults makes [Admin.Query] and [Admin.Page] leave each Result empty. Set it for a list, because results can be large.
+	OmitResults bool
 	// AsOf makes [Admin.PlanCancel] leave out the jobs that were added after this time, and [Admin.PlanRetry] those that
 	// have changed since. Set it if you act in a later request than the one that showed the count. Optional.
 	AsOf time.Time
@@ -54,6 +59,7 @@ func (a *Admin) listSources(ctx context.Context, filter *Filter) (sources []jobt
 	var names []string
 	for _, name := range filter.Streams {
 		names = append(names, listStreamNames(name)...)
+		names = append(names, jobtable.TrimNormal(name))
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { return !jobtable.IsText(name) }) // PostgreSQL can't look for those
 	slices.Sort(names)
@@ -62,20 +68,27 @@ func (a *Admin) listSources(ctx context.Context, filter *Filter) (sources []jobt
 		return nil, err
 	}
 	hasGroup := false
+	var named []*jobtable.Stream
 	for _, name := range filter.Streams {
 		i := slices.IndexFunc(streams, func(stream *jobtable.Stream) bool { return stream.Name == name })
+		if i < 0 {
+			i = slices.IndexFunc(streams, func(stream *jobtable.Stream) bool {
+				return stream.Name == jobtable.TrimNormal(name) && stream.ClassOf() == ""
+			})
+		}
 		if i < 0 {
 			return nil, fmt.Errorf("%w: the stream %.300q does not exist", rheo.ErrNotFound, name)
 		}
 		if len(streams[i].Queues) == 0 {
 			return nil, fmt.Errorf("%w: the stream %q has no job table", rheo.ErrNotFound, name)
 		}
+		named = append(named, streams[i])
 	}
 	for _, stream := range streams {
 		if filter.Group != "" {
 			stream.Queues = slices.DeleteFunc(stream.Queues, func(q jobtable.Queue) bool { return q.Group != filter.Group })
 		}
-		isNamed := slices.Contains(filter.Streams, stream.Name) || slices.Contains(filter.Streams, stream.ClassOf())
+		isNamed := slices.Contains(named, stream) || slices.Contains(filter.Streams, stream.ClassOf())
 		if len(stream.Queues) == 0 || len(filter.Streams) > 0 && !isNamed {
 			continue
 		}
@@ -100,7 +113,7 @@ func newSelection(client *rheo.Client, filter *Filter, sources []jobtable.Source
 	}
 	s := &selection{client: client, filter: filter, streams: make(map[string]*jobtable.Stream)}
 	s.where, _ = rheohook.Jobs.ParseFilter(rheo.Filter{Types: filter.Types, Where: filter.Where}, false) // a part of a valid filter
-	s.search = jobtable.Search{Sources: sources, IDs: filter.IDs, Keys: filter.Keys, Detail: jobtable.DetailFor(s.where)}
+	s.search = jobtable.Search{Sources: sources, IDs: filter.IDs, Keys: filter.Keys, BatchID: filter.BatchID, Detail: jobtable.DetailFor(s.where)}
 	for _, source := range sources {
 		s.streams[source.Stream.Name] = source.Stream
 	}
@@ -155,6 +168,18 @@ func (s *selection) keepMatching(ctx context.Context, rows []*jobtable.Row) (mat
 		}
 	}
 	return matching, nil
+}
+
+// rereadMatching reads more of the rows, and leaves out those that have stopped matching since the first read.
+func (s *selection) rereadMatching(ctx context.Context, rows []*jobtable.Row, detail jobtable.Detail) ([]*jobtable.Row, error) {
+	if s.filter.OmitResults {
+		detail = min(detail, jobtable.WithProgress)
+	}
+	rows, err := jobtable.Reread(ctx, rows, detail)
+	if err != nil {
+		return nil, err
+	}
+	return s.keepMatching(ctx, slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return !s.search.Selects(r) }))
 }
 
 func (s *selection) newRecord(r *jobtable.Row) Record { return newRecord(r, s.streams[r.Stream]) }

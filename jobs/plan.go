@@ -74,7 +74,7 @@ func (a *Admin) selectForChange(ctx context.Context, f *Filter) (*selection, err
 		return nil, errkind.Invalidf("filter", "has an empty list, so nothing was done; to leave it out, set it to nil")
 	}
 	lists := len(f.Streams) + len(f.Statuses) + len(f.IDs) + len(f.Keys) + len(f.Types) + len(f.Where)
-	if lists == 0 && f.Group == "" && f.Since.IsZero() && f.Before.IsZero() {
+	if lists == 0 && f.Group == "" && f.BatchID == "" && f.Since.IsZero() && f.Before.IsZero() {
 		return nil, errkind.Invalidf("filter", "must not be empty; name at least a stream")
 	}
 	return a.selectJobs(ctx, f, true)

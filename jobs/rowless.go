@@ -35,7 +35,7 @@ func (s *selection) listRowless(ctx context.Context, due *jobtable.DueTimes) (al
 	return all, nil
 }
 
-// chooseEventFilter returns false if the selection has only the IDs of inserted jobs, which always have rows.
+// chooseEventFilter returns false if the selection has only inserted jobs, such as a batch's members, which always have rows.
 func (s *selection) chooseEventFilter(stream *jobtable.Stream) (filter rheo.Filter, ok bool) {
 	filter = s.filter.Filter
 	filter.IDs = nil
@@ -45,7 +45,7 @@ func (s *selection) chooseEventFilter(stream *jobtable.Stream) (filter rheo.Filt
 		}
 	}
 	filter.IDs = slices.Compact(filter.IDs)
-	return filter, len(filter.IDs) > 0 || len(s.filter.IDs) == 0
+	return filter, s.filter.BatchID == "" && (len(filter.IDs) > 0 || len(s.filter.IDs) == 0)
 }
 
 // findUnfinished returns the jobs of a group's unfinished events, other than inserted ones: a new row for each that has

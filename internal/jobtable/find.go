@@ -28,7 +28,10 @@ func (t *Table) queryRows(ctx context.Context, conn Conn, detail Detail, query S
 
 // Find returns the rows that have the IDs, whichever stream they belong to.
 func (t *Table) Find(ctx context.Context, detail Detail, ids ...string) (map[string]*Row, error) {
-	name := []string{State: "find", WithArgs: "find_with_args", Whole: "find_whole"}[detail]
+	name := []string{
+		State: "find", WithMetadata: "find_with_metadata", WithArgs: "find_with_args", WithProgress: "find_with_progress",
+		WithShortResult: "find_with_short_result", Whole: "find_whole",
+	}[detail]
 	byID := make(map[string]*Row, len(ids))
 	ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !IsText(id) })
 	for some := range slices.Chunk(ids, ListSize) {

@@ -17,6 +17,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -167,6 +168,9 @@ const (
 
 // NameClass returns the name of the stream for one of a queue's priorities.
 func NameClass(queue, priority string) string { return queue + classSeparator + priority }
+
+// TrimNormal returns "mail" for "mail:normal", which is how users name only the queue's own stream. Other names stay as they are.
+func TrimNormal(name string) string { return strings.TrimSuffix(name, classSeparator+"normal") }
 
 // Queue is a group whose jobs are in a table. It converts to rheo.JobTable.
 type Queue struct {

@@ -88,34 +88,37 @@ type Detail int
 // Each Detail includes those before it.
 const (
 	State Detail = iota
+	WithMetadata
 	WithArgs
+	WithProgress
+	WithShortResult // leaves Result nil if it is long
 	Whole
 )
 
 func (r *Row) scan(rows Rows, detail Detail) error {
-	var result string
 	var isEncoded bool
 	targets := []any{
 		&r.ID, &r.StreamID, &r.Stream, &r.Group, &r.Type, &r.Key, &r.eventID, &r.Status, &r.Attempt, &r.Error, &r.attempts, &r.IsUnique,
 		&r.IsCancelRequested, &r.IsErased, &r.UniqueKey, &r.stoppingKey, &r.Version, &r.revision, &r.Partition, &r.Sequence,
 		&r.eventTime, &r.RunAt, &r.UpdatedAt, &r.queueID, &r.BatchID,
 	}
+	if detail >= WithMetadata {
+		targets = append(targets, &r.Metadata)
+	}
 	if detail >= WithArgs {
-		targets = append(targets, &r.Args, &r.Metadata)
+		targets = append(targets, &r.Args)
 	}
-	if detail < Whole {
-		return rows.Scan(targets...)
+	if detail >= WithProgress {
+		targets = append(targets, &r.Progress)
 	}
-	r.Progress = new(string)
-	if err := rows.Scan(append(targets, &result, &isEncoded, r.Progress)...); err != nil {
+	if detail >= WithShortResult {
+		targets = append(targets, &r.Result, &isEncoded)
+	}
+	if err := rows.Scan(targets...); err != nil || !isEncoded || r.Result == nil {
 		return err
 	}
-	r.Result = &result
-	if !isEncoded {
-		return nil
-	}
-	decoded, err := base64.StdEncoding.DecodeString(result)
-	result = string(decoded)
+	decoded, err := base64.StdEncoding.DecodeString(*r.Result)
+	*r.Result = string(decoded)
 	return err
 }
 
@@ -211,8 +214,11 @@ func (r *Row) Matches(ctx context.Context, where []store.Predicate, partitions i
 
 // DetailFor returns how much of a row a filter needs.
 func DetailFor(where []store.Predicate) Detail {
-	if slices.ContainsFunc(where, func(p store.Predicate) bool { return p.Field == "payload" || p.Field == "metadata" }) {
+	if slices.ContainsFunc(where, func(p store.Predicate) bool { return p.Field == "payload" }) {
 		return WithArgs
+	}
+	if slices.ContainsFunc(where, func(p store.Predicate) bool { return p.Field == "metadata" }) {
+		return WithMetadata
 	}
 	return State
 }

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"strings"
 )
 
 // The indexes order the jobs of one stream, status and key by the time when they are due. A search reads the IDs from
@@ -15,6 +16,11 @@ import (
 type Source struct {
 	Table  *Table
 	Stream *Stream
+}
+
+// mayHaveBatch relies on a batch being in one queue, whose name starts the IDs of its jobs.
+func (s Source) mayHaveBatch(id string) bool {
+	return IsText(id) && strings.HasPrefix(id, cmp.Or(s.Stream.ClassOf(), s.Stream.Name))
 }
 
 // Cursor is a job's place in the order of a search.
@@ -33,6 +39,7 @@ type Search struct {
 	IDs      []string // of jobs or their events
 	Keys     []string
 	Statuses []string
+	BatchID  string // selects the members of that last job, unless it is empty
 	// The jobs are due at or after Since, and precede Before. Both are optional.
 	Since  *int64
 	Before *Cursor
@@ -79,6 +86,9 @@ func (s *Search) listRanges() (ranges []*indexRange) {
 		before = *s.Before
 	}
 	for _, source := range s.Sources {
+		if s.BatchID != "" && !source.mayHaveBatch(s.BatchID) {
+			continue
+		}
 		for _, key := range keys {
 			ranges = append(ranges, &indexRange{Source: source, key: key, before: before})
 		}
@@ -88,7 +98,7 @@ func (s *Search) listRanges() (ranges []*indexRange) {
 
 // usesKeyIndex is false if the search includes jobs without a key, which aren't in that index.
 func (s *Search) usesKeyIndex() bool {
-	return len(s.IDs) == 0 && len(s.Keys) > 0 && !slices.Contains(s.Keys, "")
+	return len(s.IDs) == 0 && s.BatchID == "" && len(s.Keys) > 0 && !slices.Contains(s.Keys, "")
 }
 
 func (s *Search) listStatuses() []string {
@@ -134,13 +144,12 @@ func (s *Search) readRange(ctx context.Context, r *indexRange, size int) error {
 		return s.readByID(ctx, r)
 	}
 	t := r.Table
-	name := "list"
-	if r.key != "" {
-		name = "list_of_key"
+	if s.BatchID != "" && size == ListSize { // each read sorts the batch, so a long search takes many IDs at a time
+		size *= 50
 	}
 	var parts []Statement
 	for _, status := range s.listStatuses() {
-		parts = append(parts, s.newStatement(name, r, status, size))
+		parts = append(parts, s.newStatement("list", r, status, size))
 	}
 	if err := t.run(ctx, t.pool, Reading, readInto(t.unite(parts), &r.read, scanCursor)); err != nil {
 		return err
@@ -159,7 +168,11 @@ func scanCursor(rows Rows, c *Cursor) error { return rows.Scan(&c.ID, &c.RunAt) 
 func (s *Search) newStatement(name string, r *indexRange, status string, limit int) Statement {
 	args := []any{r.Stream.ID, status, s.since(), r.before.RunAt, r.before.ID, limit}
 	if r.key != "" {
+		name += "_of_key"
 		args = append(args, Private(r.key))
+	} else if s.BatchID != "" {
+		name += "_of_batch"
+		args = append(args, s.BatchID)
 	}
 	return r.Table.newStatement(name, args...)
 }
@@ -192,8 +205,11 @@ func (s *Search) readPicked(ctx context.Context, picked []*Row) ([]*Row, error) 
 	return slices.DeleteFunc(rows, func(r *Row) bool { return !s.Selects(r) }), err
 }
 
-// Selects reports whether a row has one of the statuses, keys and IDs.
+// Selects reports whether a row has one of the statuses, keys and IDs, and is in the batch.
 func (s *Search) Selects(r *Row) bool {
+	if s.BatchID != "" && (r.BatchID != s.BatchID || !r.IsMember()) {
+		return false
+	}
 	allows := func(list []string, value string) bool { return len(list) == 0 || slices.Contains(list, value) }
 	isWanted := func(id string) bool { return allows(s.IDs, id) }
 	return allows(s.Statuses, r.Status) && allows(s.Keys, r.Key) && (isWanted(r.ID) || slices.ContainsFunc(r.ListEventIDs(), isWanted))
@@ -207,14 +223,10 @@ func (s *Search) Count(ctx context.Context, limit int) (map[string]int, error) {
 	totals := make(map[string]int)
 	statuses := s.listStatuses()
 	for _, r := range s.listRanges() {
-		name := "count"
-		if r.key != "" {
-			name = "count_of_key"
-		}
 		counts := make([][]int, len(statuses))
 		var statements []Statement
 		for i, status := range statuses {
-			statements = append(statements, readInto(s.newStatement(name, r, status, limit-totals[status]), &counts[i], scanValue[int]))
+			statements = append(statements, readInto(s.newStatement("count", r, status, limit-totals[status]), &counts[i], scanValue[int]))
 		}
 		if err := r.Table.run(ctx, r.Table.pool, Reading, statements...); err != nil {
 			return nil, err

@@ -19,11 +19,27 @@ event_time, run_at, updated_at, queue_id, batch_id
 -- name: find
 SELECT {:state} FROM {table} {use PRIMARY} WHERE id IN ({list})
 
+-- name: find_with_metadata
+SELECT {:state}, metadata FROM {table} {use PRIMARY} WHERE id IN ({list})
+
 -- name: find_with_args
-SELECT {:state}, args, metadata FROM {table} {use PRIMARY} WHERE id IN ({list})
+SELECT {:state}, metadata, args FROM {table} {use PRIMARY} WHERE id IN ({list})
+
+-- name: find_with_progress
+SELECT {:state}, metadata, args, COALESCE(progress, '') FROM {table} {use PRIMARY} WHERE id IN ({list})
+
+-- name: result_length
+octet_length(result)
+
+-- name: result_length_sqlite
+length(result)
+
+-- name: find_with_short_result
+SELECT {:state}, metadata, args, COALESCE(progress, ''), CASE WHEN {:result_length} <= 65536 THEN result END, is_result_encoded
+FROM {table} {use PRIMARY} WHERE id IN ({list})
 
 -- name: find_whole
-SELECT {:state}, args, metadata, result, is_result_encoded, COALESCE(progress, '') FROM {table} {use PRIMARY} WHERE id IN ({list})
+SELECT {:state}, metadata, args, COALESCE(progress, ''), result, is_result_encoded FROM {table} {use PRIMARY} WHERE id IN ({list})
 
 -- name: lock
 SELECT {:state} FROM {table} WHERE id = $1 {for update}
@@ -61,6 +77,11 @@ ORDER BY run_at DESC, id DESC LIMIT $6
 SELECT id, run_at FROM {table} {use of_key} WHERE stream_id = $1 AND status = $2 AND job_key = $7 AND job_key <> '' AND {:in_period}
 ORDER BY run_at DESC, id DESC LIMIT $6
 
+-- name: list_of_batch
+SELECT id, run_at FROM {table} {use of_batch}
+WHERE stream_id = $1 AND status = $2 AND batch_id = $7 AND batch_id <> '' AND id <> batch_id AND {:in_period}
+ORDER BY run_at DESC, id DESC LIMIT $6
+
 -- name: part
 -- Lets a query with a limit be part of a union.
 SELECT * FROM ({query}) part
@@ -70,6 +91,9 @@ SELECT count(*) FROM ({:list}) listed
 
 -- name: count_of_key
 SELECT count(*) FROM ({:list_of_key}) listed
+
+-- name: count_of_batch
+SELECT count(*) FROM ({:list_of_batch}) listed
 
 -- name: list_stopping
 SELECT id, stopping_key FROM {table} {use cancelled} WHERE cancel_requested = TRUE AND status = 'running'
