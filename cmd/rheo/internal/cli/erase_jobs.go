@@ -50,7 +50,7 @@ func (e *jobErasure) keepErased(ctx context.Context) {
 
 func (e *jobErasure) visitMatching(ctx context.Context, filter rheo.Filter, visit func(*jobs.Record)) error {
 	names := listStreamNames(e.streams)
-	for r, err := range jobs.NewAdmin(e.streams[0].Client()).Query(ctx, jobs.Filter{Filter: filter, Streams: names}) {
+	for r, err := range jobs.NewAdmin(e.streams[0].Client()).Query(ctx, jobs.Filter{Filter: filter, Streams: names, OmitResults: true}) {
 		if err != nil {
 			return err
 		}

@@ -18,8 +18,9 @@ import (
 // This file lists jobs. The subcommands are in jobs_show.go and jobs_change.go, and jobs_filter.go has what all of them
 // use to select jobs.
 
-const jobsHelp = `Lists the jobs of a stream, or of all streams, starting with the one that is
-due last. A terminal shows 20 unless you set --limit, and a pipe gets them all.
+const jobsHelp = `Lists the jobs of a queue, or of all queues, starting with the one that is due
+last. A terminal shows 20 unless you set --limit, each with its progress or its
+error. A pipe gets them all, and their results too.
 
 An event that was appended or scheduled, instead of inserted as a job, is listed
 only after its first delivery. The command tells you if there may be any.
@@ -41,6 +42,7 @@ func (a *app) newJobsCommand() *cobra.Command {
 			}
 			if a.width > 0 && !a.json {
 				limit = cmp.Or(limit, jobsOnTerminal)
+				filter.OmitResults = true
 			}
 			return a.withStore(ctx, func(c *connection) error { return a.listJobs(ctx, c, filter, limit) })
 		})
@@ -54,7 +56,7 @@ func (a *app) newJobsCommand() *cobra.Command {
 }
 
 func (a *app) listJobs(ctx context.Context, c *connection, filter jobs.Filter, limit int) error {
-	queues, err := findQueues(ctx, c, &filter)
+	_, err := findQueues(ctx, c, &filter)
 	if errors.Is(err, errNoJobs) {
 		a.printNote("%s\n%s", errNoJobs, noJobsAdvice)
 		return nil
@@ -76,10 +78,8 @@ func (a *app) listJobs(ctx context.Context, c *connection, filter jobs.Filter, l
 		return err
 	case limit > 0 && printed == limit:
 		a.printNote("The list stops at %s. To look for older ones, raise --limit.", countOf(limit, "job"))
-	case len(filter.Statuses) == 0 || slices.Contains(filter.Statuses, jobs.Queued):
-		for _, q := range queues {
-			a.noteUnlisted(ctx, c, q)
-		}
+	case filter.BatchID == "" && (len(filter.Statuses) == 0 || slices.Contains(filter.Statuses, jobs.Queued)):
+		a.noteUnlisted(ctx, jobs.NewAdmin(c.Client), filter.Streams)
 	}
 	return nil
 }
@@ -90,6 +90,10 @@ func (p *eventPrinter) printJob(r *jobs.Record) error {
 	}
 	const format = "%-20s  %-9s  %7s"
 	titles := eventRow{fmt.Sprintf(format, "DUE", "STATUS", "ATTEMPT"), "TYPE", "KEY", "ID", "PROGRESS, RESULT OR ERROR"}
+	if p.app.width > 0 {
+		titles.text = "PROGRESS OR ERROR"
+	}
+	p.hasTextLine = true
 	first := fmt.Sprintf(format, formatTime(r.RunAt), formatText(string(r.Status)), strconv.Itoa(r.Attempt))
 	return p.printRow(titles, eventRow{first, r.Type, r.Key, r.ID, summarizeJob(r)})
 }
@@ -110,43 +114,31 @@ func summarizeJob(r *jobs.Record) string {
 	return wording.Headline(r.Error)
 }
 
-// noteUnlisted warns if a queue may have events that have no row yet. That is the case if it has more unfinished and
-// scheduled events than unfinished jobs with an event. The count stops early, so that the list stays cheap.
-func (a *app) noteUnlisted(ctx context.Context, c *connection, q queue) {
-	const (
-		mostCounted = 1000
-		rule        = "An appended or scheduled event is listed as a job only after its first delivery"
-	)
-	var unfinished, scheduled int64
-	for _, stream := range q.listStreams() {
-		info, err := c.Stream(stream).Group(q.group).Info(ctx)
-		if err != nil {
-			a.printNote("%s, and group %s of stream %s cannot be checked for such events: %s", rule, q.group, stream, a.describeError(err))
-			return
-		}
-		unfinished += info.Unfinished
-		scheduled += countScheduled(ctx, c.Stream(stream))
+// noteUnlisted warns if the queues have more unfinished jobs than rows.
+func (a *app) noteUnlisted(ctx context.Context, admin *jobs.Admin, queues []string) {
+	const rule = "An appended, scheduled or periodic job is listed only after its first delivery"
+	unlisted, err := countUnlisted(ctx, admin, queues)
+	if err != nil {
+		a.printNote("%s, and the queues cannot be checked for such jobs: %s", rule, err)
+	} else if unlisted > 0 {
+		a.printNote(`The list may be incomplete, because about %s had no record yet. %s. Until then, find it with "rheo query" or "rheo scheduled".`,
+			countOf(unlisted, "job"), rule)
 	}
-	total := unfinished + scheduled
-	if total == 0 {
-		return
+}
+
+// countUnlisted is inexact while jobs come and go, because it reads twice.
+func countUnlisted(ctx context.Context, admin *jobs.Admin, names []string) (int, error) {
+	queues, err := admin.Queues(ctx, names...)
+	unfinished := 0
+	for i := range queues {
+		unfinished += int(queues[i].Backlog + queues[i].Running + queues[i].Delayed)
 	}
-	if !q.sharesStream { // otherwise the count would include another group's jobs
-		withEvents := jobs.Filter{Streams: []string{q.stream}, Statuses: []jobs.Status{jobs.Queued, jobs.Running, jobs.Retrying}}
-		counts, err := jobs.NewAdmin(c.Client).Count(ctx, withEvents, int(min(total, mostCounted)))
-		if err == nil && int64(sumCounts(counts)) >= total {
-			return
-		}
+	if err != nil || unfinished == 0 {
+		return 0, err
 	}
-	var events []string
-	if unfinished > 0 {
-		events = append(events, countOf(unfinished, "unfinished event"))
-	}
-	if scheduled > 0 {
-		events = append(events, countOf(scheduled, "scheduled event"))
-	}
-	a.printNote(`The list may be incomplete, because group %s of %s has %s. %s. Until then, find it with "rheo query" or "rheo scheduled".`,
-		q.group, nameStreams(q.listStreams()), joinWithAnd(events), rule)
+	withEvents := jobs.Filter{Streams: names, Statuses: []jobs.Status{jobs.Queued, jobs.Running, jobs.Retrying}}
+	listed, err := admin.Count(ctx, withEvents, unfinished)
+	return unfinished - sumCounts(listed), err
 }
 
 func sumCounts[K comparable](counts map[K]int) (sum int) {

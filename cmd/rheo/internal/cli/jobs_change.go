@@ -200,7 +200,8 @@ func (j *jobChange) takeStream(ctx context.Context, args []string) (ids []string
 	}
 	name := args[0]
 	hasSlash := strings.Contains(name, "/")
-	if hasSlash && !slices.ContainsFunc(streams, func(s rheo.StreamInfo) bool { return s.Name == name }) {
+	stream := resolveJobStream(streams, name)
+	if hasSlash && !slices.ContainsFunc(streams, func(s rheo.StreamInfo) bool { return s.Name == stream }) {
 		return args, nil
 	}
 	j.filter.Streams = args[:1]

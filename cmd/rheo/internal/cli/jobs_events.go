@@ -35,6 +35,7 @@ func visitJobsOfEvents(ctx context.Context, stream *rheo.Stream, filter rheo.Fil
 	}
 	admin := jobs.NewAdmin(stream.Client())
 	scope.Streams = []string{stream.Name()}
+	scope.OmitResults = true
 	places := make(map[string][]place) // by event ID, which can occur more than once in a stream
 	visitBatch := func() error {
 		if len(scope.IDs) == 0 {

@@ -18,14 +18,14 @@ import (
 const jobFilterHelp = `A job must match all flags. You can repeat --id, --key, --type and --status to
 match any of several values, and --where to require several conditions. "rheo
 query --help" explains the conditions, in which payload means the arguments.
---id and --key use an index, whereas --type and --where read the jobs that the
-other flags have selected.
+--id, --key and --batch use an index, whereas --type and --where read the jobs
+that the other flags have selected.
 
 STATUS is waiting, queued, running, retrying, succeeded, failed or cancelled. A
 waiting job starts when all members of its batch have finished.
 
-A queue's name, such as mail, also selects the jobs of its priority classes,
-mail:high and mail:low. The name of a class selects only that class.`
+A queue's name, such as mail, selects the jobs of all its priorities. For one
+priority, write mail:high, mail:normal or mail:low.`
 
 var (
 	unfinishedStatuses = []jobs.Status{jobs.Waiting, jobs.Queued, jobs.Running, jobs.Retrying}
@@ -53,6 +53,7 @@ func (a *app) addJobFilter(cmd *cobra.Command, f *jobs.Filter) {
 	flags.StringArrayVar(&f.Keys, "key", nil, "jobs with this `KEY`")
 	flags.StringArrayVar(&f.Types, "type", nil, "jobs of this `TYPE`")
 	flags.Var(textFlag{"STATUS", addStatus}, "status", "jobs with this status")
+	flags.StringVar(&f.BatchID, "batch", "", "members of the batch whose last job has this `ID`")
 	flags.StringVar(&f.Group, "group", "", "jobs that this `GROUP` runs")
 	due := &period{since: &f.Since, before: &f.Before, refusesZero: true}
 	flags.Var(due.sinceFlag(), "since", "jobs first due since this time: 2018-02-01, or 7d")
@@ -79,13 +80,12 @@ func (a *app) completeQueues(cmd *cobra.Command, streams []string, list func([]q
 }
 
 func hasJobFilter(cmd *cobra.Command) bool {
-	return hasFilter(cmd) || cmd.Flags().Changed("status") || cmd.Flags().Changed("group")
+	return hasFilter(cmd) || cmd.Flags().Changed("status") || cmd.Flags().Changed("group") || cmd.Flags().Changed("batch")
 }
 
 // A queue is a group that runs the jobs of its stream.
 type queue struct {
 	stream, group string
-	sharesStream  bool // another group also runs jobs of this stream
 	// classes has the streams of the queue's priority classes, each of which has a group of the same name.
 	classes []string
 }
@@ -122,16 +122,19 @@ func findQueues(ctx context.Context, c *connection, filter *jobs.Filter) ([]queu
 	if err != nil {
 		return nil, err
 	}
+	var named []string
 	for _, name := range filter.Streams {
+		name = resolveJobStream(streams, name)
 		if err := checkHasJobs(streams, name); err != nil {
 			return nil, err
 		}
+		named = append(named, name)
 	}
 	var queues []queue
 	var otherGroups []string
 	for i := range streams { // sorted by name, so a queue's stream precedes its classes
 		s := &streams[i]
-		if len(filter.Streams) > 0 && !slices.Contains(filter.Streams, s.Name) && !slices.Contains(filter.Streams, queueOf(s)) {
+		if len(filter.Streams) > 0 && !slices.Contains(named, s.Name) && !slices.Contains(filter.Streams, queueOf(s)) {
 			continue
 		}
 		for _, table := range s.JobTables {
@@ -151,15 +154,23 @@ func findQueues(ctx context.Context, c *connection, filter *jobs.Filter) ([]queu
 	return nil, withAdvice(errNoJobs, noJobsAdvice)
 }
 
+// resolveJobStream returns the queue's own stream for a name such as mail:normal, as [jobs.Filter] does, and otherwise the name.
+func resolveJobStream(streams []rheo.StreamInfo, name string) string {
+	own := strings.TrimSuffix(name, ":"+string(jobs.Normal))
+	isTaken := slices.ContainsFunc(streams, func(s rheo.StreamInfo) bool { return s.Name == name })
+	if !isTaken && slices.ContainsFunc(streams, func(s rheo.StreamInfo) bool { return s.Name == own && queueOf(&s) == own }) {
+		return own
+	}
+	return name
+}
+
 // addQueue adds a priority class to its queue if the list has that queue, and otherwise appends a new one.
 func addQueue(queues []queue, stream *rheo.StreamInfo, table rheo.JobTable) []queue {
-	sharesStream := len(stream.JobTables) > 1
 	i := slices.IndexFunc(queues, func(q queue) bool { return q.stream == table.ClassOf && q.group == table.Group })
 	if i < 0 {
-		return append(queues, queue{stream: stream.Name, group: table.Group, sharesStream: sharesStream})
+		return append(queues, queue{stream: stream.Name, group: table.Group})
 	}
 	queues[i].classes = append(queues[i].classes, stream.Name)
-	queues[i].sharesStream = queues[i].sharesStream || sharesStream
 	return queues
 }
 
@@ -206,7 +217,7 @@ func refuseUnknownJobPaths(ctx context.Context, c *connection, streams []string,
 func hasJobPath(ctx context.Context, c *connection, streams []string, field string) (bool, error) {
 	hasPath := rheo.Filter{Where: []rheo.Condition{{Field: field, Op: "exists"}}}
 	var rowsErr error
-	for _, rowsErr = range jobs.NewAdmin(c.Client).Query(ctx, jobs.Filter{Filter: hasPath, Streams: streams}) {
+	for _, rowsErr = range jobs.NewAdmin(c.Client).Query(ctx, jobs.Filter{Filter: hasPath, Streams: streams, OmitResults: true}) {
 		if rowsErr == nil {
 			return true, nil
 		}

@@ -163,6 +163,9 @@ func TestQueueCoversItsClasses(t *testing.T) {
 		s.expectJobs(nil, low, normal, high)
 		s.expectJobs([]string{"mail"}, low, normal, high)
 		s.expectJobs([]string{"mail:low"}, low)
+		s.expectJobs([]string{"mail:normal"}, normal)
+		s.refused(exitUsage, "1 unfinished job in stream mail: 1 queued", "jobs", "cancel", "mail:normal")
+		s.refused(exitFailed, "no such job", "jobs", "retry", "mail:normal", high)
 		contains(s.t, s.ok("__complete", "jobs", "cancel", ""), "mail\nmail:high\nmail:low\n:4\n")
 		s.refused(exitUsage, "3 unfinished jobs in streams mail, mail:high and mail:low: 3 queued", "jobs", "cancel", "mail")
 		s.refused(exitUsage, "2 unfinished jobs in streams mail and mail:low: 2 queued", "jobs", "cancel", normal, low)
@@ -190,6 +193,21 @@ func TestJobListAdmitsUndeliveredEventsOfClasses(t *testing.T) {
 		}
 	}
 	lacks(t, s.run("jobs", "mail:high").stderr, "incomplete")
+}
+
+func TestJobListInTerminal(t *testing.T) {
+	t.Parallel()
+	const reason = "upload to s3://exports/2026/customer-42.csv: 503 Slow Down, try again"
+	s := newSQLite(t)
+	q := s.openMail()
+	q.insert("ada", exportArgs{Result: []byte("orders.csv")})
+	q.insert("bob", exportArgs{Reject: reason})
+	q.drain()
+	cancelled := q.insert("eve", exportArgs{})
+	s.ok("jobs", "cancel", cancelled)
+	list := s.runInTerminal("jobs", "mail")
+	contains(t, list.stdout, reason, cancelled)
+	lacks(t, list.stdout+list.stderr, "orders.csv", "incomplete")
 }
 
 func TestReplayLeavesOutTheClasses(t *testing.T) {

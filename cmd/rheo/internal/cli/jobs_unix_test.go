@@ -103,7 +103,7 @@ func TestJobListAdmitsUndeliveredEvents(t *testing.T) {
 	q.insertEvent(exportJob.New("ada", exportArgs{}), day)
 	lacks(t, s.run("jobs").stderr, "incomplete")
 	id := q.appendJob("e-1", "bob")
-	contains(t, s.run("jobs", "--key", "bob").stderr, "no matching jobs", "may be incomplete", "2 unfinished events and 1 scheduled event")
+	contains(t, s.run("jobs", "--key", "bob").stderr, "no matching jobs", "may be incomplete", "about 1 job had no record")
 	contains(t, s.run("jobs", "--json").stderr, "may be incomplete")
 	lacks(t, s.run("jobs", "--status", "failed").stderr, "incomplete")
 	s.expectStatus(jobs.Queued, id)

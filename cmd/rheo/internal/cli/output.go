@@ -142,6 +142,8 @@ type eventPrinter struct {
 	titled bool
 	// typeWidth is the width of the longest type so far. It is only tracked on a terminal.
 	typeWidth int
+	// hasTextLine gives a row's text its own line on a narrow terminal, because a job's ID can leave no room beside it.
+	hasTextLine bool
 }
 
 type eventRow struct {
@@ -224,6 +226,12 @@ func (p *eventPrinter) formatRow(row eventRow) string {
 		return short + "  " + long + "\n"
 	case p.app.width >= oneLineWidth:
 		return p.app.cutLine(short+"  "+long) + "\n"
+	case p.hasTextLine:
+		lines := p.app.cutLine(short) + "\n     " + formatText(row.id) + "\n"
+		if row.text != "" {
+			lines += p.app.cutLine("     "+formatText(row.text)) + "\n"
+		}
+		return lines + "\n"
 	}
 	// The indent aligns the payload with the type.
 	return p.app.cutLine(short) + "\n" + p.app.cutLine("     "+long) + "\n\n"

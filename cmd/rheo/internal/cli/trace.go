@@ -102,7 +102,7 @@ func (a *app) adviseLongerTrace(limit int) {
 // if the job was cancelled before it was due.
 func (a *app) pointToJobs(ctx context.Context, client *rheo.Client, text string, err error) error {
 	for _, filter := range []rheo.Filter{{IDs: []string{text}}, {Keys: []string{text}}} {
-		for _, queryErr := range jobs.NewAdmin(client).Query(ctx, jobs.Filter{Filter: filter}) {
+		for _, queryErr := range jobs.NewAdmin(client).Query(ctx, jobs.Filter{Filter: filter, OmitResults: true}) {
 			if queryErr == nil {
 				command := a.formatCommand(append([]string{"jobs"}, formatSelection(&filter, nil)...)...)
 				return withAdvice(err, "However, the record of a job matches. To see it:\n  %s", command)
