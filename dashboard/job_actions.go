@@ -284,7 +284,7 @@ func (v *view) applyPlan(ctx context.Context, a *jobAction, s *jobSearch, plan *
 	attrs := []slog.Attr{
 		slog.String("user", v.User), slog.String("action", a.name), slog.String("stream", s.Stream), slog.String("group", s.Group),
 		slog.Int("jobs", outcome.Changed), slog.String("id", s.ID), slog.String("status", s.Status), slog.String("key", s.Key),
-		slog.String("search", formatCommand(s.flags()...)),
+		slog.String("search", formatCommand(s.flags()...)), slog.String("batch", s.Batch),
 	}
 	if err != nil {
 		attrs = append(attrs, slog.Any("error", err))

@@ -70,7 +70,7 @@ func (v *view) findJobsByText(ctx context.Context, text string) (found foundJobs
 	}
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
-	records, _, keyErr := v.admin.Page(ctx, jobs.Filter{Filter: rheo.Filter{Keys: []string{text}}}, "", few)
+	records, _, keyErr := v.admin.Page(ctx, jobs.Filter{Filter: rheo.Filter{Keys: []string{text}}, OmitResults: true}, "", few)
 	if len(records) > 0 {
 		found.Key = text
 	}

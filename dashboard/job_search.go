@@ -27,6 +27,7 @@ type jobSearch struct {
 	groupID
 	Status string // one status, or several joined by commas
 	ID     string // set by the buttons on a job's page
+	Batch  string // the ID of a last job, whose page links to its members
 }
 
 func parseJobSearch(q url.Values) jobSearch {
@@ -35,11 +36,12 @@ func parseJobSearch(q url.Values) jobSearch {
 		groupID: groupID{q.Get("stream"), q.Get("group")},
 		Status:  strings.Join(q["status"], ","),
 		ID:      q.Get("id"),
+		Batch:   q.Get("batch"),
 	}
 }
 
 func (s *jobSearch) IsEmpty() bool {
-	return s.search.IsEmpty() && s.Stream == "" && s.Group == "" && s.Status == "" && s.ID == ""
+	return s.search.IsEmpty() && s.Stream == "" && s.Group == "" && s.Status == "" && s.ID == "" && s.Batch == ""
 }
 
 // url returns the address of the named page or action for this search.
@@ -49,7 +51,7 @@ func (s *jobSearch) url(name string) string {
 
 func (s *jobSearch) query() url.Values {
 	q := s.search.query(s.Stream)
-	for name, value := range map[string]string{"stream": s.Stream, "group": s.Group, "status": s.Status, "id": s.ID} {
+	for name, value := range map[string]string{"stream": s.Stream, "group": s.Group, "status": s.Status, "id": s.ID, "batch": s.Batch} {
 		q.Set(name, value)
 		if value == "" {
 			q.Del(name)
@@ -79,7 +81,7 @@ func (d *Dashboard) parseJobFilter(s *jobSearch) (filter jobs.Filter, matches fu
 	if s.Error != "" || s.FailedSince != "" || s.FailedBefore != "" { // ignoring them would widen the selection
 		return filter, nil, fmt.Errorf("%w: only dead letters can be selected by their error or their time of failure", rheo.ErrInvalid)
 	}
-	filter = jobs.Filter{Group: s.Group, Statuses: s.statuses()}
+	filter = jobs.Filter{Group: s.Group, Statuses: s.statuses(), BatchID: s.Batch, OmitResults: true}
 	filter.Filter, matches, err = d.parseShownSearch(&s.search)
 	if len(filter.Where) == 0 {
 		filter.Where = nil
@@ -140,6 +142,9 @@ func (v *view) jobCommand(name string, s *jobSearch, more ...string) string {
 	}
 	if s.ID != "" {
 		flags = append(flags, "--id", s.ID)
+	}
+	if s.Batch != "" {
+		flags = append(flags, "--batch", s.Batch)
 	}
 	if s.Group != "" {
 		flags = append(flags, "--group", s.Group)

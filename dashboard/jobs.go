@@ -10,9 +10,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/internal/wording"
 	"github.com/rheo-go/rheo/jobs"
 )
 
@@ -25,18 +26,18 @@ const maxJobCount = 10_000
 type jobsPage struct {
 	Title   string
 	Search  jobSearch
-	Mistake string   // why the search is not valid, unless a field of the form says so
-	Streams []string // the choices for the queue
-	Classes []string // the priority classes that the chosen queue includes
-	Groups  []string // the choices for the group, if the queue has several
-	Fields  []string
+	Mistake string // why the search is not valid, unless a field of the form says so
+	Queue   string // the chosen queue, without any priority
+	// These are the form's choices. Only a chosen queue has priorities, and it has groups if there are several.
+	Queues, Groups []string
+	Priorities     []priorityChoice
+	Fields         []string
 
-	Counts []statusCount
-	// CountsIgnore names the parts of the search that the counts don't take into account.
-	CountsIgnore string
-	Backlogs     []queueBacklog
+	Counts       []statusCount
+	Total        string // the number of jobs in the whole list
+	Backlogs     []jobs.QueueInfo
 	MoreBacklogs int64
-	unfinished   int64 // the number of unfinished events in the queues that the search covers
+	Warning      string // why numbers are missing
 
 	Rows []jobRow
 	// First and Next are the URLs of other pages of the list, or "".
@@ -55,16 +56,17 @@ type statusCount struct {
 	IsChosen  bool
 }
 
-// queueBacklog is a group's number of waiting events. Some of them may be jobs that have no row yet.
-type queueBacklog struct {
-	groupID
-	Waiting int64
+type priorityChoice struct {
+	Priority    jobs.Priority
+	Stream, URL string
 }
 
 // A jobRow has neither the arguments nor the result, and its progress is masked, so that a template can't reveal them.
 type jobRow struct {
 	jobs.Record
-	Summary string // the start of the arguments
+	Queue    string
+	Priority jobs.Priority
+	Summary  string // the start of the arguments
 }
 
 func (v *view) loadJobs(ctx context.Context) (any, error) {
@@ -74,8 +76,6 @@ func (v *view) loadJobs(ctx context.Context) (any, error) {
 	if !v.Progress.HasJobs() {
 		return nil, fmt.Errorf("%w: no stream has jobs; a stream gets them when your service calls jobs.Open or jobs.New", rheo.ErrNotFound)
 	}
-	ctx, cancel := context.WithTimeout(ctx, readTimeout)
-	defer cancel()
 	page := &jobsPage{Title: "Jobs", Search: parseJobSearch(v.Query)}
 	page.listQueues(v.Progress)
 	if !v.checkSearch(&page.Search.search) {
@@ -92,10 +92,10 @@ func (v *view) loadJobs(ctx context.Context) (any, error) {
 	}
 	page.Command = v.jobCommand("jobs", &page.Search)
 	v.offerOnMatches(page)
-	if len(page.Backlogs) > 0 && v.isBacklogListed(ctx, page) {
-		page.Backlogs = nil
+	if err := cmp.Or(v.listBacklogs(ctx, page), v.countJobs(ctx, page)); err != nil { // the list is useful without them
+		page.Warning = "The jobs could not be counted: " + formatLine(describeError(err).Text)
 	}
-	return page, v.countJobs(ctx, page)
+	return page, nil
 }
 
 func (p *jobsPage) IsValid() bool { return p.Mistake == "" && p.Search.IsValid() }
@@ -109,53 +109,67 @@ func describeMistake(err error) string {
 	return text
 }
 
-// listQueues fills in the form's choices, and the backlogs of the queues that the search covers.
+// listQueues fills in the form's choices.
 func (p *jobsPage) listQueues(progress *progress) {
-	const mostBacklogs = 3
+	p.Queue, _ = progress.splitPriority(p.Search.Stream)
 	for i := range progress.Streams {
 		s := &progress.Streams[i]
-		groups := s.jobGroups()
-		if len(groups) > 0 || s.Name == p.Search.Stream {
-			p.Streams = append(p.Streams, s.Name)
-		}
-		if s.Name == p.Search.Stream && len(groups) > 1 {
-			p.Groups = groups
-		}
-		isStreamCovered := p.Search.Stream == "" || p.Search.Stream == s.Name || p.Search.Stream == s.queueName()
-		for _, name := range groups {
-			g := s.findGroup(name)
-			isCovered := isStreamCovered && (p.Search.Group == "" || p.Search.Group == name)
-			if g == nil || !isCovered {
-				continue
-			}
-			p.unfinished += g.Unfinished
-			if g.Unfinished > g.InFlight {
-				p.Backlogs = append(p.Backlogs, queueBacklog{groupID{s.Name, name}, g.Unfinished - g.InFlight})
-			}
+		if len(s.JobTables) > 0 && s.queueName() == s.Name {
+			p.Queues = append(p.Queues, s.Name)
 		}
 	}
-	p.Classes = progress.listClasses(p.Search.Stream)
-	p.Streams = includeChoice(p.Streams, p.Search.Stream)
+	p.Queues = includeChoice(p.Queues, p.Queue)
+	if groups := progress.findStream(p.Queue).jobGroups(); len(groups) > 1 {
+		p.Groups = groups
+	}
 	p.Groups = includeChoice(p.Groups, p.Search.Group)
-	slices.SortStableFunc(p.Backlogs, func(a, b queueBacklog) int { return cmp.Compare(b.Waiting, a.Waiting) })
-	if more := len(p.Backlogs) - mostBacklogs; more > 0 {
-		p.Backlogs = p.Backlogs[:mostBacklogs]
-		p.MoreBacklogs = int64(more)
+	for _, priority := range []jobs.Priority{jobs.High, jobs.Normal, jobs.Low} {
+		narrowed := p.Search
+		narrowed.Stream = jobtable.NameClass(p.Queue, string(priority))
+		if queue, _ := progress.splitPriority(narrowed.Stream); queue == p.Queue {
+			p.Priorities = append(p.Priorities, priorityChoice{priority, narrowed.Stream, narrowed.url("jobs")})
+		}
+	}
+	if len(p.Priorities) == 1 && p.Search.Stream == p.Queue {
+		p.Priorities = nil
 	}
 }
 
-// isBacklogListed reports whether there is a row for every unfinished event, as in a queue whose jobs are all inserted.
-// A delayed job's row doesn't count, because its event is still scheduled.
-func (v *view) isBacklogListed(ctx context.Context, page *jobsPage) bool {
-	if page.Search.Group != "" || page.unfinished > maxJobCount { // counting could take long
-		return false
+// AllPriorities returns the address of the same search in the whole queue.
+func (p *jobsPage) AllPriorities() string {
+	widened := p.Search
+	widened.Stream = p.Queue
+	return widened.url("jobs")
+}
+
+// splitPriority returns the queue and the priority for a name such as mail:low or mail:normal. Any other name is a queue's.
+func (p *progress) splitPriority(name string) (queue string, priority jobs.Priority) {
+	s := cmp.Or(p.findStream(name), p.findStream(jobtable.TrimNormal(name)))
+	if s == nil {
+		return name, jobs.Normal
 	}
-	filter := jobs.Filter{Filter: rheo.Filter{Before: time.Now()}, Statuses: []jobs.Status{jobs.Queued, jobs.Running, jobs.Retrying}}
-	if page.Search.Stream != "" {
-		filter.Streams = []string{page.Search.Stream}
+	if s.queueName() == s.Name {
+		return s.Name, jobs.Normal
 	}
-	counts, err := v.admin.Count(ctx, filter, int(page.unfinished))
-	return err == nil && int64(counts[jobs.Queued]+counts[jobs.Running]+counts[jobs.Retrying]) >= page.unfinished
+	return s.queueName(), jobs.Priority(strings.TrimPrefix(s.Name, jobtable.NameClass(s.queueName(), "")))
+}
+
+// listBacklogs finds the largest backlogs among the queues that the search covers.
+func (v *view) listBacklogs(ctx context.Context, page *jobsPage) error {
+	const most = 3
+	queues, err := share(ctx, v.Dashboard, "backlogs "+page.Queue, func(ctx context.Context, _ []jobs.QueueInfo) ([]jobs.QueueInfo, error) {
+		if page.Queue == "" {
+			return v.admin.Queues(ctx)
+		}
+		return v.admin.Queues(ctx, page.Queue)
+	})
+	queues = slices.DeleteFunc(slices.Clone(queues), func(q jobs.QueueInfo) bool {
+		return q.Backlog == 0 || page.Search.Group != "" && q.Priorities[0].Group.Name != page.Search.Group
+	})
+	slices.SortStableFunc(queues, func(a, b jobs.QueueInfo) int { return cmp.Compare(b.Backlog, a.Backlog) })
+	page.Backlogs = takeFirst(queues, most)
+	page.MoreBacklogs = int64(len(queues) - len(page.Backlogs))
+	return err
 }
 
 // includeChoice adds the value from the URL to a select element's choices, so that the form shows the search as it is.
@@ -177,6 +191,8 @@ func (p *jobsPage) Statuses() []string {
 
 func (v *view) listJobs(ctx context.Context, page *jobsPage) error {
 	const few = 5
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
 	cursor := v.Query.Get("after")
 	records, next, err := v.findJobs(ctx, &page.Search, cursor)
 	if err != nil {
@@ -208,15 +224,24 @@ func (v *view) listJobs(ctx context.Context, page *jobsPage) error {
 	return nil
 }
 
-func (d *Dashboard) newJobRow(r *jobs.Record, shownArguments json.RawMessage) jobRow {
+func (v *view) newJobRow(r *jobs.Record, shownArguments json.RawMessage) jobRow {
 	row := jobRow{Record: *r, Summary: showControls(summarizeJSON(shownArguments))}
 	row.Args = ""
 	row.Result = ""
-	row.Progress = string(d.showOutput(r, "progress", r.Progress))
+	row.Progress = string(v.showOutput(r, "progress", r.Progress))
+	row.Queue, row.Priority = v.Progress.splitPriority(r.Stream)
 	return row
 }
 
 func (r *jobRow) IsFinished() bool { return slices.Contains(finishedStatuses, r.Status) }
+
+// Failure returns the error of a failed or retrying job as one line. Any other job's error is that of an earlier attempt.
+func (r *jobRow) Failure() string {
+	if r.Status != jobs.Failed && r.Status != jobs.Retrying {
+		return ""
+	}
+	return shorten(wording.Headline(r.Error), 300)
+}
 
 // ElementID lets the script recognize a row after an update. A job's ID can contain spaces, which an element's can't.
 func (r *jobRow) ElementID() string {
@@ -253,41 +278,62 @@ func (s *jobSearch) explainNumbers() string {
 // IsPartial reports whether the search stopped at its limit before it had filled the page.
 func (p *jobsPage) IsPartial() bool { return p.Next != "" && len(p.Rows) < maxRows }
 
-// countJobs counts by the parts of the search that have an index, because the others would make it read every job.
+// countJobs fills in the tiles, which ignore only the search's status, and the total. Updates reuse a slow count for a
+// while, so that it doesn't hold up the jobs' progress.
 func (v *view) countJobs(ctx context.Context, page *jobsPage) error {
-	filter, _, err := v.parseJobFilter(&page.Search)
+	s := page.Search
+	s.Status = ""
+	tallies, err := shareFor(ctx, v.Dashboard, s.url("count jobs"), 0, func(ctx context.Context, _ jobTallies) (jobTallies, error) {
+		return v.tallyJobs(ctx, s)
+	})
 	if err != nil {
 		return err
 	}
-	filter.Statuses = nil
-	filter.Group = ""
-	filter.Types = nil
-	filter.Where = nil
-	counts, err := v.admin.Count(ctx, filter, maxJobCount)
-	if err != nil {
-		return err
-	}
+	var total jobs.Tally
 	for _, status := range allStatuses {
-		narrowed := page.Search
-		narrowed.Status = string(status)
-		count := statusCount{Status: status, Text: formatNumber(counts[status]), URL: narrowed.url("jobs"), IsChosen: page.Search.Status == narrowed.Status}
-		if counts[status] >= maxJobCount {
-			count.Text = formatNumber(maxJobCount) + "+"
+		tally := tallies[status]
+		s.Status = string(status)
+		count := statusCount{Status: status, Text: formatNumber(tally.Count), URL: s.url("jobs"), IsChosen: page.Search.Status == s.Status}
+		if tally.IsPartial {
+			count.Text += "+"
 		}
 		page.Counts = append(page.Counts, count)
+		if page.Search.mayMatch([]jobs.Status{status}) {
+			total.Count += tally.Count
+			total.IsPartial = total.IsPartial || tally.IsPartial
+		}
 	}
-	var ignored []string
-	if page.Search.Group != "" {
-		ignored = append(ignored, "group")
+	switch {
+	case page.First == "" && page.Next == "":
+		page.Total = countOf(len(page.Rows), "job")
+	case total.IsPartial: // the list may have looked further
+		page.Total = "at least " + countOf(max(total.Count, len(page.Rows)), "job")
+	default:
+		page.Total = countOf(total.Count, "job")
 	}
-	if page.Search.Type != "" {
-		ignored = append(ignored, "type")
-	}
-	for _, c := range page.Search.Conditions {
-		ignored = append(ignored, c.Field)
-	}
-	page.CountsIgnore = strings.Join(ignored, ", ")
 	return nil
+}
+
+type jobTallies = map[jobs.Status]jobs.Tally
+
+func (d *Dashboard) tallyJobs(ctx context.Context, s jobSearch) (jobTallies, error) {
+	filter, _, err := d.parseJobFilter(&s)
+	if err != nil {
+		return nil, err
+	}
+	if !d.searchesShownPayload(&s.search) {
+		return d.admin.Tally(ctx, filter, maxJobCount)
+	}
+	tallies := make(jobTallies)
+	for _, status := range allStatuses { // only the list's own search can apply conditions to masked arguments
+		s.Status = string(status)
+		found, next, err := d.findJobs(ctx, &s, "")
+		if err != nil {
+			return nil, err
+		}
+		tallies[status] = jobs.Tally{Count: len(found), IsPartial: next != ""}
+	}
+	return tallies, nil
 }
 
 // offerOnMatches offers its buttons even if the list is empty, because jobs that have no row yet can be cancelled too.

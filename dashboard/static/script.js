@@ -48,9 +48,18 @@ function mergeInPlace(old, now) {
   for (const row of old.querySelectorAll("[data-in-place]")) {
     const same = now.ownerDocument.getElementById(row.id);
     if (same) merge(row, same.cloneNode(true));
+    else if ("due" in row.dataset) clearMissingJob(row, now);
   }
   if ("newest" in old.dataset) hideRemoved([...old.children], [...now.childNodes].map(row => row.id), old.dataset.newest);
   isWaiting ||= old.textContent !== now.textContent;
+}
+
+// A job that has left the list may have been erased, so its row loses the data. If later jobs have only pushed it to the
+// next page, the reader gets some time to finish with it.
+function clearMissingJob(row, list) {
+  const isPushedOff = list.ownerDocument.querySelector("[rel=next]") && Number(row.dataset.due) < Number(list.lastElementChild.dataset.due);
+  const clear = () => row.querySelectorAll("[data-erasable]").forEach(cell => cell.replaceChildren());
+  if (isPushedOff) setTimeout(() => { if (!latest.includes(row.id)) clear(); }, 10000); else clear();
 }
 
 // An erased event must not stay on the screen. A missing row is gone unless newer ones have pushed it off the list.

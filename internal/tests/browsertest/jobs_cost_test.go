@@ -64,10 +64,10 @@ func TestCostOfJobPages(t *testing.T) {
 
 	// No index can answer this search, and its only match is the oldest job.
 	const scan = "jobs?field=payload.customer&op==&value=42"
-	if rows := measure(large, scan); rows > 60_000 { // the counts, and an index entry and a row for each of 20,000 jobs
+	if rows := measure(large, scan); rows > 62_000 { // an index entry and a row for each of 20,000 jobs, and of the 10,000 that are counted
 		t.Errorf("a search by the arguments reads %d rows", rows)
 	}
-	page := s.get(scan).shows(http.StatusOK, "No job matches in the part that was searched")
+	page := s.get(scan).shows(http.StatusOK, "No job matches in the part that was searched", "0+ succeeded", "0 failed")
 	for len(page.listJobs()) == 0 {
 		page = page.follow("Search further")
 	}

@@ -181,7 +181,7 @@ func TestWaitingJob(t *testing.T) {
 		last, members := q.insertBatch(newMail(9, jobs.High), newMail(1, jobs.Low), newMail(2, jobs.Normal))
 		q.insert(newMail(3, jobs.Normal), 0)
 		s := q.startSite()
-		list := s.get("jobs").shows(http.StatusOK, "1 waiting", "3 queued").hides("events waiting", "event waiting")
+		list := s.get("jobs").shows(http.StatusOK, "1 waiting", "3 queued")
 		if got := list.follow(`<b class="job-waiting">`).listJobs(); !slices.Equal(got, []string{last}) {
 			q.Errorf("the waiting jobs are %q", got)
 		}
@@ -216,8 +216,37 @@ func TestWaitingJobOnPhone(t *testing.T) {
 	b.waitFor(`[...document.querySelectorAll(".facts dd")].map(e => e.innerText) == "1,0,0,1"`)
 	b.checkPage("job-waiting")
 	b.click("List the members")
-	b.see("includes the jobs of mail:high and mail:low", "customer-1", "customer-2")
+	b.see("jobs of a batch", "2 jobs", "mail · low", "customer-1", "customer-2")
 	b.checkPage("jobs-members")
+}
+
+func TestListOfMembers(t *testing.T) {
+	t.Parallel()
+	q := openQueue(t, "sqlite")
+	q.reopen("mail")
+	rejected := newExport("acme", export{Customer: 1, Ends: "rejected"})
+	last, members := q.insertBatch(newMail(9, jobs.High), rejected, newMail(2, jobs.Low), newMail(3, jobs.Normal))
+	other := q.insert(rejected, 0)
+	q.startWorkers()
+	q.awaitStatus(jobs.Succeeded, last)
+	q.awaitStatus(jobs.Failed, other)
+	_, err := q.table.EraseKeys(t.Context(), "customer-3")
+	must(t, err)
+	b := newTab(t, q.startSite().url, lightDesktop)
+	b.open(jobPath(last))
+	b.click("List the members")
+	b.see("3 jobs", "erased", "the account is closed")
+	b.waitFor(`[...document.querySelectorAll(".tally b")].map(e => e.innerText) == "0,0,0,0,2,1,0"`)
+	b.checkPage("jobs-errors")
+	b.click("Retry all that match…")
+	b.see("Retry 2 jobs?", "--batch "+last)
+
+	// An erased job stops matching the search, while the mouse holds its row in place.
+	b.open("jobs" + ofAcme)
+	b.pointAt(`document.querySelector('a[href="` + jobPath(members[1]) + `" i]')`)
+	_, err = q.table.EraseKeys(t.Context(), "customer-2")
+	must(t, err)
+	b.waitFor(`!document.body.textContent.match(/customer-2|"customer": 2/) && document.querySelectorAll(".jobs tbody tr").length == 4`)
 }
 
 func TestQueueWithClasses(t *testing.T) {
@@ -231,15 +260,20 @@ func TestQueueWithClasses(t *testing.T) {
 		must(q.T, err)
 		s := q.startSite()
 		for _, path := range []string{"jobs", "jobs?stream=mail"} {
-			got := s.get(path).shows(http.StatusOK, "3 queued", "mail:low / workers has 2 events waiting").listJobs()
+			got := s.get(path).shows(http.StatusOK, "3 queued", "mail has a backlog of 4 jobs").listJobs()
 			if !slices.Equal(got, []string{low, normal, high}) {
 				q.Errorf("%s lists %q", path, got)
 			}
 		}
-		class := s.get("jobs?stream=mail").follow("mail:high").shows(http.StatusOK, "1 queued", "rheo jobs mail:high").hides("includes the jobs")
+		s.get("jobs").hides(`value="mail:high"`)
+		if got := s.get("jobs?stream=mail").follow("normal").shows(http.StatusOK, "rheo jobs mail:normal").listJobs(); !slices.Equal(got, []string{normal}) {
+			q.Errorf("the normal jobs are %q", got)
+		}
+		class := s.get("jobs?stream=mail").follow("high").shows(http.StatusOK, "1 queued", "mail · high", "rheo jobs mail:high")
 		s.confirm(class.follow("Cancel all that match…").shows(http.StatusOK, "Cancel 1 job?", "rheo jobs cancel mail:high").hides("batch"))
 		q.expectStatus(jobs.Cancelled, high)
 		q.expectStatus(jobs.Queued, normal, low)
+		s.get("jobs").shows(http.StatusOK, "mail has a backlog of 3 jobs")
 		s.get(jobPath(low)).follow("mail:low").shows(http.StatusOK, "rheo jobs mail:low")
 	})
 }
@@ -268,6 +302,6 @@ func TestStreamPagesLeaveOutClasses(t *testing.T) {
 		readOnly := startSite(q.T, q.client, dashboard.Options{})
 		readOnly.get("replay?stream=mail:low&group=workers").shows(http.StatusOK, "will not run 1 finished job", "rheo jobs retry mail:low ")
 		readOnly.get("replay?stream=mail&group=workers").shows(http.StatusOK, "will not run 1 finished job").hides("rheo jobs retry").
-			follow("the finished jobs").shows(http.StatusOK, "includes the jobs of", "2 succeeded")
+			follow("the finished jobs").shows(http.StatusOK, "Priority: any high normal low", "2 succeeded")
 	})
 }

@@ -36,7 +36,7 @@ func TestSearchJobs(t *testing.T) {
 		must(q.T, err)
 		q.openTable("retry")
 		s := q.startSite()
-		s.get("").follow("Jobs").shows(http.StatusOK, "2 queued", "2 succeeded", "0 failed").hides("all that match…", "These counts ignore")
+		s.get("").follow("Jobs").shows(http.StatusOK, "2 queued", "2 succeeded", "0 failed").hides("all that match…")
 		tomorrow := url.QueryEscape(time.Now().Add(24 * time.Hour).Format(time.RFC3339))
 		for search, want := range map[string][]string{
 			"":                                    {later, mail, done[1], done[0]},
@@ -60,7 +60,8 @@ func TestSearchJobs(t *testing.T) {
 		s.get("jobs?stream=exports&status=queued&key=customer-1").shows(http.StatusOK, "1 queued", "1 succeeded",
 			"rheo jobs exports --status queued --key customer-1", "Cancel all that match…").hides("Retry all")
 		s.get("jobs?stream=retry&key=a").shows(http.StatusOK, "rheo jobs --key a -- retry")
-		s.get("jobs?type=notify").shows(http.StatusOK, "2 succeeded", "These counts ignore the search by type")
+		s.get("jobs?type=notify").shows(http.StatusOK, "1 queued", "0 succeeded", "1 job")
+		s.get("jobs?field=metadata.tenant&op==&value=acme&status=queued").shows(http.StatusOK, "1 queued", "1 succeeded", "1 job")
 		s.get("jobs?field=payload.customer&op==&value=3").shows(http.StatusOK, "No job matches.", `put the value in quotes: "3"`)
 
 		for search, mistake := range map[string]string{
@@ -89,6 +90,11 @@ func TestPageThroughJobs(t *testing.T) {
 			page := startSite(q.T, q.client, options).get("jobs?field=payload.customer&op==&value=1")
 			got := page.listJobs()
 			pages := 1
+			if options.ShowPayload == nil {
+				page.shows(http.StatusOK, "115 queued", "first115 jobs")
+			} else {
+				page.shows(http.StatusOK, "50+ queued", "at least 50 jobs")
+			}
 			for ; strings.Contains(page.body, "Earlier jobs"); pages++ {
 				page = page.follow("Earlier jobs")
 				got = append(got, page.listJobs()...)
@@ -108,7 +114,7 @@ func TestBacklogWithoutRows(t *testing.T) {
 		_, err := q.table.Stream().Append(q.Context(), e, newExport("acme", export{Customer: 2}))
 		must(q.T, err)
 		s := q.startSite()
-		list := s.get("jobs?stream=exports").shows(http.StatusOK, "0 queued", "exports / workers has 2 events waiting")
+		list := s.get("jobs?stream=exports").shows(http.StatusOK, "0 queued", "exports has a backlog of 2 jobs")
 		list.follow("Cancel all that match…").shows(http.StatusOK, "Cancel 2 jobs?")
 
 		found := s.get("find?q=" + url.QueryEscape("exports/"+e.ID))
@@ -185,8 +191,8 @@ func TestMaskedJobs(t *testing.T) {
 		}
 
 		const guess = "?stream=exports&field=payload.email&op==&value=" + secret
-		s.get("jobs"+guess).shows(http.StatusOK, "No job matches", "3 succeeded", "cannot retry or cancel").hides("rheo jobs")
-		if got := s.get("jobs?field=payload.email&op==&value=***").listJobs(); !slices.Equal(got, ids[:1]) {
+		s.get("jobs"+guess).shows(http.StatusOK, "No job matches", "0 succeeded", "cannot retry or cancel").hides("rheo jobs")
+		if got := s.get("jobs?field=payload.email&op==&value=***").shows(http.StatusOK, "1 succeeded").listJobs(); !slices.Equal(got, ids[:1]) {
 			q.Errorf("the masked value finds %q", got)
 		}
 		form := url.Values{"counted": {"some-job"}}

@@ -101,8 +101,8 @@ func TestJobsOnPhone(t *testing.T) {
 	must(t, err)
 	b := newTab(t, q.startSite().url, darkPhone)
 	for _, page := range []struct{ name, path, text string }{
-		{"jobs-search", "jobs" + ofAcme, "These counts ignore"},
-		{"jobs-backlog", "jobs?stream=mail", "has 2 events waiting"},
+		{"jobs-search", "jobs" + ofAcme, "2 jobs"},
+		{"jobs-backlog", "jobs?stream=mail", "mail has a backlog of 2 jobs"},
 		{"job-succeeded", jobPath(ticket.export), "503 Slow Down"},
 		{"jobs-find", "find?q=customer-42", "See the job"},
 		{"jobs-scheduled", "scheduled?stream=exports", "Its job was cancelled"},
