@@ -87,7 +87,7 @@ func findBatch(r *jobs.Record) *jobs.Batch {
 
 // searchMembers returns the search for the members of a job's batch, which can be in any of the queue's classes.
 func (v *view) searchMembers(last *jobs.Record) *jobSearch {
-	s := &jobSearch{search: search{Conditions: []condition{{"metadata.rheo_batch", "=", last.ID}}}}
+	s := &jobSearch{Batch: last.ID}
 	stream := v.Progress.findStream(last.Stream)
 	if stream != nil && v.Progress.findStream(stream.queueName()) != nil {
 		s.Stream = stream.queueName()

@@ -63,8 +63,7 @@ func (a *app) showJob(ctx context.Context, c *connection, id string) error {
 		a.suggest("to see the last job of its batch", "jobs show", []string{r.BatchID})
 	}
 	if findBatch(&r) != nil {
-		members := quoteWord("metadata.rheo_batch = " + string(rheo.JSON(r.ID)))
-		a.printNote("to list the members of its batch:\n  %s", a.formatJobList(findQueueOf(ctx, c.Stream(r.Stream)), "--where", members))
+		a.printNote("to list the members of its batch:\n  %s", a.formatJobList(findQueueOf(ctx, c.Stream(r.Stream)), "--batch", quoteWord(r.ID)))
 	}
 	switch {
 	case r.IsErased || r.IsCancelling:
