@@ -17,6 +17,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -172,6 +173,9 @@ func NameClass(queue, priority string) string { return queue + classSeparator + 
 func ListStreamNames(queue string) []string {
 	return []string{queue, NameClass(queue, High), NameClass(queue, Low)}
 }
+
+// TrimNormal returns "mail" for "mail:normal", which is how users name only the queue's own stream. Other names stay as they are.
+func TrimNormal(name string) string { return strings.TrimSuffix(name, classSeparator+"normal") }
 
 // Queue is a group whose jobs are in a table. It converts to rheo.JobTable.
 type Queue struct {
