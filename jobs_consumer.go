@@ -33,7 +33,7 @@ func asJobWork(handler Handler) storehook.Work[Delivery] {
 
 // withRecorder implements jobs.Handle.
 func (h TypeHandler) withRecorder(findRecorder func(*Delivery) jobRecorder) TypeHandler {
-	recorded := TypeHandler{handlers: make(map[string]Handler), older: h.older}
+	recorded := TypeHandler{handlers: make(map[string]Handler), name: h.name, older: h.older}
 	for name, handler := range h.handlers {
 		recorded.handlers[name] = recordWith(findRecorder, h.policy.wrap(handler))
 	}

@@ -205,6 +205,7 @@ func (t *Type[T]) findReader(name string) *typeReader[T] {
 // TypeHandler handles the events of one type. Pass it to [Route] and [FilterFor].
 type TypeHandler struct {
 	handlers map[string]Handler // by type name, including the older names
+	name     string             // empty unless the handler is that of a [Type]
 	older    []string           // the names that the handler gets only through an upgrade
 	policy   *Policy            // nil unless With was called
 }
@@ -213,7 +214,7 @@ type TypeHandler struct {
 // payload before it calls handle, as [HandleJSON] does. The delivery still carries the original type and payload,
 // as stored.
 func (t *Type[T]) Handle(handle func(ctx context.Context, d *Delivery, payload T) error) TypeHandler {
-	h := TypeHandler{handlers: make(map[string]Handler), older: t.Names()[1:]}
+	h := TypeHandler{handlers: make(map[string]Handler), name: t.name, older: t.Names()[1:]}
 	for _, reader := range t.readers {
 		if t.err != nil {
 			h.handlers[reader.name] = failWith(t.err)
@@ -289,11 +290,11 @@ func Route(handlers ...TypeHandler) Handler {
 			if claims[name] != nil {
 				handler = failWith(invalidf("Route", "has two handlers for events of type %q", name))
 			}
-			claims[name] = handler
+			claims[name] = noteRoutedType(cmp.Or(h.name, name), handler)
 		}
 	}
 	maps.Copy(all, own)
-	return HandleTypes(all)
+	return dispatchByType(all)
 }
 
 // FilterFor returns a filter that selects the types of the handlers, including the older types that they upgrade. With

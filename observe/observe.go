@@ -80,11 +80,24 @@ type Result struct {
 	// Outcomes lists the handler's result for each event: "acknowledge", "retry", "reject" or "release". An entry
 	// is empty if the event's lease was lost while the handler was running.
 	Outcomes []string
-	Err      error
+	// RoutedType is the type whose handler in rheo.Route or rheo.HandleTypes got the events, or else [OtherType] or
+	// [MixedTypes]. Use it as a label instead of [Event].Type, which a producer can choose freely. An event of an older
+	// type has the name of the type that upgrades it. RoutedType is empty unless the operation is a handler call.
+	RoutedType string
+	Err        error
 	// Reason is a short name for the kind of Err, such as "unavailable". Use it as a label. It is empty if Err is nil.
 	// For a handler it is "error" or "panic".
 	Reason string
 }
+
+// The values of [Result].RoutedType that aren't the name of a type.
+const (
+	// OtherType means that the call didn't reach a handler for its events' type. The program may have no such handler or
+	// no router, or middleware may have returned early.
+	OtherType = "_OTHER"
+	// MixedTypes means that the events of a batch were routed differently.
+	MixedTypes = "_MIXED"
+)
 
 // Kind says what a notice is about.
 type Kind string

@@ -12,6 +12,6 @@
 // a dashboard, and docs/reference/metrics.md for a list of all metrics.
 //
 // Spans and metrics never contain payloads, and contain keys only if you ask for them in [GaugeOptions]. By
-// default, metric attributes have low cardinality: their values are either constants or the names of existing
-// streams and groups.
+// default, metric attributes have low cardinality: their values are constants, the names of existing streams and
+// groups, or the types that your program routes.
 package rheootel

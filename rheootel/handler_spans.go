@@ -19,6 +19,9 @@ import (
 //	└─ the append      writes traceparent into the event
 //	   └─ the handler  reads it, in another process
 
+// eventTypeKey is the type as stored, which may have too many values for a metric.
+const eventTypeKey = attribute.Key("rheo.event.type")
+
 // startHandlerSpan starts the span for a handler call. Any span that ctx inherited from Run is ignored as a parent,
 // because it didn't cause the event.
 func (o *Observer) startHandlerSpan(ctx context.Context, operation observe.Operation) context.Context {
@@ -59,8 +62,22 @@ func (o *Observer) startBatchSpan(ctx context.Context, operation observe.Operati
 	ctx, span := o.startTrace(ctx, kindOf(operation), links...)
 	if span.IsRecording() {
 		span.SetAttributes(semconv.MessagingClientID(operation.Consumer), semconv.MessagingBatchMessageCount(len(operation.Events)))
+		if eventType := findSharedType(operation.Events); eventType != "" {
+			span.SetAttributes(eventTypeKey.String(eventType))
+		}
 	}
 	return ctx
+}
+
+// findSharedType returns "" unless all events have the same type.
+func findSharedType(events []observe.Event) (shared string) {
+	for i := range events {
+		shared = events[i].Type
+		if shared != events[0].Type {
+			return ""
+		}
+	}
+	return shared
 }
 
 // extractAppend returns the append's span context from the event's metadata, and a context that carries it.
@@ -81,13 +98,18 @@ func describeEvent(event *observe.Event) []attribute.KeyValue {
 		semconv.MessagingMessageID(event.ID),
 		semconv.MessagingDestinationPartitionID(strconv.Itoa(event.Partition)),
 		attribute.Int64("rheo.event.sequence", event.Sequence),
-		attribute.String("rheo.event.type", event.Type),
+		eventTypeKey.String(event.Type),
 		attribute.Int("rheo.event.attempt", event.Attempt))
 }
 
-func (o *Observer) endHandlerSpan(span trace.Span, result observe.Result) {
+// endHandlerSpan adds the routed type, which isn't known when the span starts. The conventions let a messaging system
+// have its own format for span names, provided that their cardinality is low.
+func (o *Observer) endHandlerSpan(span trace.Span, operation observe.Operation, result observe.Result) {
 	if span.IsRecording() {
-		span.SetAttributes(outcomeKey.String(combineOutcomes(result.Outcomes)))
+		span.SetAttributes(outcomeKey.String(combineOutcomes(result.Outcomes)), typeKey.String(result.RoutedType))
+		if result.RoutedType != observe.OtherType && result.RoutedType != observe.MixedTypes {
+			span.SetName(operation.Name + " " + operation.Stream + " " + result.RoutedType)
+		}
 	}
 	o.endSpan(span, handlerErrorType(result), result.Err)
 }

@@ -10,7 +10,10 @@ import (
 // Building an attribute set, such as stream=orders and group=billing, costs more than recording a measurement with it.
 // This file therefore builds each set once and keeps it in a bounded cache.
 
-const outcomeKey = attribute.Key("rheo.outcome")
+const (
+	outcomeKey = attribute.Key("rheo.outcome")
+	typeKey    = attribute.Key("rheo.type")
+)
 
 // labels are a measurement's attributes, apart from those in [Options]. Empty labels are omitted.
 type labels struct{ stream, group, operation, outcome, reason, key, eventType, kind, cause, severity string }
@@ -31,7 +34,7 @@ func (o *Observer) newLabelOptions(l labels) *labelOptions {
 	for _, a := range []attribute.KeyValue{
 		attribute.String("rheo.stream", l.stream), attribute.String("rheo.group", l.group),
 		attribute.String("rheo.operation", l.operation), outcomeKey.String(l.outcome), attribute.String("rheo.reason", l.reason),
-		attribute.String("rheo.key", l.key), attribute.String("rheo.type", l.eventType), attribute.String("rheo.kind", l.kind),
+		attribute.String("rheo.key", l.key), typeKey.String(l.eventType), attribute.String("rheo.kind", l.kind),
 		attribute.String("rheo.cause", l.cause), attribute.String("rheo.severity", l.severity),
 	} {
 		if a.Value.AsString() != "" {

@@ -37,11 +37,11 @@ func newMetrics(meter metric.Meter) metrics {
 		eventsDeadLettered: m.newCounter("rheo.events.dead_lettered", "{event}", "Events that became dead letters"),
 		leasesRenewed:      m.newCounter("rheo.leases.renewed", "{lease}", "Leases renewed"),
 		leasesLost:         m.newCounter("rheo.leases.lost", "{lease}", "Leases that ended before their event was settled"),
-		handlerPanics:      m.newCounter("rheo.handler.panics", "{call}", "Handler calls that panicked"),
+		handlerPanics:      m.newCounter("rheo.handler.panics", "{call}", "Handler calls that panicked, by type"),
 		consumerOutages:    m.newCounter("rheo.consumer.outages", "{outage}", "Times that the store began to fail"),
 		storeFailures:      m.newCounter("rheo.store.failures", "{call}", "Store calls that failed, by reason"),
 		consumersRunning:   m.newUpDownCounter("rheo.consumer.running", "{consumer}", "Consumers and receivers that are running"),
-		handlerDuration:    m.newHistogram("rheo.handler.duration", "Duration of handler calls, by outcome"),
+		handlerDuration:    m.newHistogram("rheo.handler.duration", "Duration of handler calls, by type and outcome"),
 		storeDuration:      m.newHistogram("rheo.store.duration", "Duration of calls to the store, by operation"),
 	}
 }
@@ -108,10 +108,12 @@ func (o *Observer) recordAppend(ctx context.Context, operation observe.Operation
 }
 
 func (o *Observer) recordHandler(ctx context.Context, operation observe.Operation, result observe.Result) {
-	l := labels{stream: operation.Stream, group: operation.Group}
+	l := labels{stream: operation.Stream, group: operation.Group, eventType: result.RoutedType}
+	var panics int64 // adding 0 starts the type's counter, which startCounters can't do because it doesn't know the types
 	if result.Reason == "panic" {
-		o.addCount(ctx, o.metrics.handlerPanics, 1, l)
+		panics = 1
 	}
+	o.metrics.handlerPanics.Add(ctx, panics, o.labelOptions(l).add...)
 	l.outcome = combineOutcomes(result.Outcomes)
 	o.metrics.handlerDuration.Record(ctx, result.Duration.Seconds(), o.labelOptions(l).record...)
 }
@@ -222,11 +224,11 @@ func (o *Observer) Notice(ctx context.Context, notice observe.Notice) {
 // startCounters exports the counters of rare events with the value 0. Otherwise a counter would first appear with the
 // value 1, which Prometheus doesn't see as an increase, and an alert would miss it.
 func (o *Observer) startCounters(ctx context.Context, l labels) {
-	for _, counter := range []metric.Int64Counter{
-		o.metrics.leasesLost, o.metrics.eventsDeadLettered, o.metrics.handlerPanics, o.metrics.consumerOutages,
-	} {
+	for _, counter := range []metric.Int64Counter{o.metrics.leasesLost, o.metrics.eventsDeadLettered, o.metrics.consumerOutages} {
 		counter.Add(ctx, 0, o.labelOptions(l).add...)
 	}
+	l.eventType = observe.OtherType
+	o.metrics.handlerPanics.Add(ctx, 0, o.labelOptions(l).add...)
 	for _, reason := range failureReasons {
 		o.metrics.storeFailures.Add(ctx, 0, o.labelOptions(labels{reason: reason}).add...)
 	}

@@ -67,6 +67,10 @@ func TestCounters(t *testing.T) {
 			"rheo.group=billing,rheo.outcome=reject,rheo.stream=orders":      1,
 			"rheo.group=billing,rheo.outcome=release,rheo.stream=orders":     1,
 		}
+		calls := map[string]float64{}
+		for attributes, count := range outcomes {
+			calls[attributes+",rheo.type=_OTHER"] = count
+		}
 		stored := maps.Clone(outcomes) // the failure of a last attempt is stored as a rejection
 		stored["rheo.group=billing,rheo.outcome=retry,rheo.stream=orders"] = 1
 		stored["rheo.group=billing,rheo.outcome=reject,rheo.stream=orders"] = 2
@@ -76,8 +80,8 @@ func TestCounters(t *testing.T) {
 			"rheo.events.fetched":       {inBilling: 6},
 			"rheo.events.settled":       stored,
 			"rheo.events.dead_lettered": {inBilling: 2},
-			"rheo.handler.panics":       {inBilling: 2},
-			"rheo.handler.duration":     outcomes,
+			"rheo.handler.panics":       {inBilling + ",rheo.type=_OTHER": 2},
+			"rheo.handler.duration":     calls,
 			"rheo.consumer.running":     {inBilling: 0},
 		})
 	})

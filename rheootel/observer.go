@@ -100,7 +100,7 @@ func (o *Observer) End(ctx context.Context, operation observe.Operation, result 
 	switch {
 	case operation.Name == observe.OperationHandle:
 		o.recordHandler(ctx, operation, result)
-		o.endHandlerSpan(trace.SpanFromContext(ctx), result)
+		o.endHandlerSpan(trace.SpanFromContext(ctx), operation, result)
 	case isAppend(operation.Name):
 		o.recordAppend(ctx, operation, result)
 		o.endSpan(trace.SpanFromContext(ctx), result.Reason, result.Err)

@@ -76,7 +76,7 @@ func expectAttributes(t *testing.T, appended, handled *tracetest.SpanStub) {
 		"messaging.system": "rheo", "messaging.operation.name": "handle", "messaging.operation.type": "process",
 		"messaging.destination.name": "orders", "messaging.consumer.group.name": "billing",
 		"messaging.message.id": "order-1", "messaging.destination.partition.id": "0", "messaging.client.id": "worker-1",
-		"rheo.event.sequence": "1", "rheo.event.type": "order.placed", "rheo.event.attempt": "1", "rheo.outcome": "acknowledge",
+		"rheo.event.sequence": "1", "rheo.event.type": "order.placed", "rheo.event.attempt": "1", "rheo.outcome": "acknowledge", "rheo.type": "_OTHER",
 	}, attributesOf(handled)); diff != "" {
 		t.Errorf("attributes of the handler: %s", diff)
 	}

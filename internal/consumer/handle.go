@@ -155,9 +155,20 @@ func (r *Consumer) observeHandler(
 	defer func() {
 		result.Duration = time.Since(start)
 		result.Reason = handlerReason(result.Err)
+		result.RoutedType = combineRoutedTypes(leases)
 		observer.End(ctx, operation, result)
 	}()
 	result.Err = call(ctx, result.Outcomes)
+}
+
+func combineRoutedTypes(leases []*lease.Lease) string {
+	first := leases[0].RoutedType()
+	for _, l := range leases[1:] {
+		if l.RoutedType() != first {
+			return observe.MixedTypes
+		}
+	}
+	return first
 }
 
 func handlerReason(err error) string {

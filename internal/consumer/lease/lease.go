@@ -52,7 +52,8 @@ type Lease struct {
 	isIgnored       atomic.Bool // see Ignore
 	isDuplicate     bool        // see Duplicate; never changes
 
-	policy policyLimits
+	policy     policyLimits
+	routedType atomic.Pointer[string] // see SetRoutedType
 
 	state atomicEnum[state]
 	tx    atomicEnum[txProgress]  // progress of rheo.AckTx
@@ -94,6 +95,17 @@ func (l *Lease) Ignore() { l.isIgnored.Store(true) }
 
 // IsIgnored reports whether Ignore has been called.
 func (l *Lease) IsIgnored() bool { return l.isIgnored.Load() }
+
+// SetRoutedType records that the event has reached the handler for a type. It takes a pointer so that it doesn't allocate.
+func (l *Lease) SetRoutedType(name *string) { l.routedType.Store(name) }
+
+// RoutedType returns the name set by SetRoutedType, or else [observe.OtherType].
+func (l *Lease) RoutedType() string {
+	if name := l.routedType.Load(); name != nil {
+		return *name
+	}
+	return observe.OtherType
+}
 
 // EndIsolation records that this suspect is no longer running alone. The next renewal tells the store.
 func (l *Lease) EndIsolation() { l.isIsolationOver.Store(true) }
