@@ -30,6 +30,14 @@ func UpgradeScript(database string, options *Options) (string, error) {
 	return script, wrapError("print the job table's upgrade", err)
 }
 
+// MigrationScript combines [Schema] and [UpgradeScript]: it creates the table if it is missing, and upgrades it if it is
+// old. It is what rheo migrate --print --job-table prints. Run its statements on one connection. If the table is up to date,
+// the script changes nothing, but on SQLite it fails.
+func MigrationScript(database string, options *Options) (string, error) {
+	script, err := jobtable.MigrationScript(jobtable.Dialect(database), options.tableName())
+	return script, wrapError("print the job table's migration", err)
+}
+
 // Migrated is what [Admin.Migrate] has done to one table.
 type Migrated struct {
 	Table string

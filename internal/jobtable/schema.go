@@ -8,11 +8,24 @@ import (
 	"strings"
 )
 
-// scriptFiles lists the files of the sql directory that create a table, and those that upgrade the first version.
-var scriptFiles = map[Dialect]struct{ create, upgrade []string }{
-	Postgres: {[]string{"table_postgres", "upgrade_postgres"}, []string{"upgrade_postgres"}},
-	MySQL:    {[]string{"table_mysql"}, []string{"upgrade_mysql"}},
-	SQLite:   {[]string{"table_sqlite", "indexes_sqlite"}, []string{"upgrade_sqlite", "indexes_sqlite"}},
+// scriptFiles lists the files of the sql directory that create a table, those that upgrade the first version, and those
+// that do whichever is needed.
+var scriptFiles = map[Dialect]struct{ create, upgrade, either []string }{
+	Postgres: {
+		create:  []string{"table_postgres", "upgrade_postgres"},
+		upgrade: []string{"upgrade_postgres"},
+		either:  []string{"table_postgres", "upgrade_postgres"},
+	},
+	MySQL: {
+		create:  []string{"table_mysql"},
+		upgrade: []string{"upgrade_mysql"},
+		either:  []string{"table_mysql", "upgrade_if_old_mysql"},
+	},
+	SQLite: {
+		create:  []string{"table_sqlite", "indexes_sqlite"},
+		upgrade: []string{"upgrade_sqlite", "indexes_sqlite"},
+		either:  []string{"first_table_sqlite", "upgrade_sqlite", "indexes_sqlite"},
+	},
 }
 
 // CreateScript returns the SQL that creates a table, unless it exists.
@@ -23,6 +36,18 @@ func CreateScript(d Dialect, name string) (string, error) {
 // UpgradeScript returns the SQL that upgrades a table of the first version.
 func UpgradeScript(d Dialect, name string) (string, error) {
 	return renderFor(d, name, scriptFiles[d].upgrade)
+}
+
+// MigrationScript returns the SQL that creates a missing table, and upgrades one of the first version.
+func MigrationScript(d Dialect, name string) (string, error) {
+	upgrade, err := UpgradeScript(d, name)
+	if err != nil {
+		return "", err
+	}
+	script, err := renderFor(d, name, scriptFiles[d].either)
+	schema, _ := splitName(name)
+	escaped := strings.ReplaceAll(strings.TrimSuffix(upgrade, ";\n"), "'", "''")
+	return strings.NewReplacer("{schema name}", schema, "{upgrade}", escaped).Replace(script), err
 }
 
 func renderFor(d Dialect, name string, parts []string) (string, error) {
@@ -125,7 +150,8 @@ func (t *Table) Ensure(ctx context.Context) (*Table, error) {
 	}
 	err = t.runScript(ctx, render(t.names, scriptFiles[t.dialect].create))
 	if probeErr := t.probe(ctx, "probe"); probeErr != nil { // otherwise another process may have done the work
-		return nil, fmt.Errorf("cannot use the table %s: %w; if it is missing, create it with the SQL from jobs.Schema and grant access to it; "+
+		return nil, fmt.Errorf("cannot use the table %s: %w; if it is missing, create it with the SQL from jobs.Schema "+
+			"or from rheo migrate --print --job-table %[1]s, and grant access to it; "+
 			"if it has other columns, choose another Options.Table, and see UPGRADING.md if it comes from a copy of jobs.go", t.Name, cmp.Or(err, probeErr))
 	}
 	return t.Locate(ctx, t.pool)

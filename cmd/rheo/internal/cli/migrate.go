@@ -32,51 +32,62 @@ For an upgrade, add --after with the version that your database has. With
 fail if they cannot get a lock quickly, so that they do not block your service;
 run them again later. On PostgreSQL, let your tool commit after each statement.
 
-The command also upgrades the job tables that an older version of Rheo created.
-If it does not find yours, name it with --job-table. A job table has a script of
-its own, which --print prints instead of the store's if you add --job-table.
+If you use package jobs, add --jobs to --print. The script then also creates the
+job table, or upgrades an older one. --job-table names a table other than
+rheo_jobs, and without --jobs, it prints that table's script alone. On SQLite,
+an upgrade fails if the job table is already up to date.
+
+Without --print, the command upgrades the job tables that an older version of
+Rheo created. If it does not find yours, name it with --job-table.
 
 --index payload also creates an index for the payload and the metadata. It makes
 queries that compare them with = faster, and appends slower: by about a third on
 PostgreSQL. Only PostgreSQL and MongoDB support it.`
 
 func (a *app) newMigrateCommand() *cobra.Command {
-	var printOnly bool
+	var printOnly, withJobs bool
 	var index string
 	var after int
 	var jobTables []string
 	var cmd *cobra.Command
-	cmd = a.newCommand("migrate [--print [--after VERSION]] [flags]", "Prepare a store, or print its schema", cobra.NoArgs,
+	cmd = a.newCommand("migrate [--print [--after VERSION] [--jobs]] [flags]", "Prepare a store, or print its schema", cobra.NoArgs,
 		func(ctx context.Context, _ []string) error {
 			kind, r, err := a.findStoreKind(a.storeURL(), migrating)
 			if err != nil {
 				return err
 			}
 			r.payloadIndex = index != ""
+			isOnlyJobTables := printOnly && !withJobs && len(jobTables) > 0
+			if withJobs && len(jobTables) == 0 {
+				jobTables = []string{defaultJobTable}
+			}
 			switch {
 			case r.payloadIndex && !kind.hasPayloadIndex:
 				return usagef("%s: has no index for the payload; only postgres and mongodb have one", r.scheme)
 			case after != 0 && !printOnly:
 				return usagef("--after needs --print; without it, rheo migrate finds the version itself")
+			case withJobs && !printOnly:
+				return usagef("--jobs needs --print; without it, rheo migrate upgrades the job tables that it finds, and jobs.Open creates one")
 			case len(jobTables) > 0 && kind.jobDatabase == "":
 				return usagef("%s: has no job tables; only postgres, mysql and sqlite have them", r.scheme)
 			case slices.Contains(jobTables, ""):
 				return usagef("--job-table has no value; is a shell variable not set?")
-			case printOnly && len(jobTables) > 0 && (r.payloadIndex || cmd.Flags().Changed("after")):
-				return usagef("--print with --job-table prints only that table's script, so leave out --after and --index")
-			case printOnly && len(jobTables) > 0:
-				return a.printJobUpgrades(kind, r, jobTables)
+			case isOnlyJobTables && (r.payloadIndex || cmd.Flags().Changed("after")):
+				return usagef("--print with --job-table prints only that table's script, so add --jobs, or leave out --after and --index")
+			case isOnlyJobTables:
+				return a.printJobTables(kind, r, jobTables)
 			case printOnly:
 				// SQLite's migrations cannot skip what is already applied, so --after 0 also gets the baseline there.
 				r.wantsBaseline = after == 0 && (!cmd.Flags().Changed("after") || r.scheme == "sqlite")
-				return a.printSchema(kind, r, after)
+				return a.printSchema(kind, r, after, jobTables)
 			}
 			return a.migrateStore(ctx, kind, r, jobTables)
 		})
 	cmd.Long = migrateHelp
 	cmd.Flags().BoolVar(&printOnly, "print", false, "print the schema and change nothing")
 	cmd.Flags().IntVar(&after, "after", 0, "with --print, print the migrations after this `VERSION`")
-	cmd.Flags().StringArrayVar(&jobTables, "job-table", nil, "upgrade the job table with this `NAME`; can be repeated")
+	cmd.Flags().BoolVar(&withJobs, "jobs", false, "with --print, include the job table")
+	cmd.Flags().StringArrayVar(&jobTables, "job-table", nil, "upgrade or print the job table with this `NAME`; can be repeated")
 	addChoice(cmd, &index, "index", []string{"payload"}, "also create this index")
 	return cmd
 }
@@ -124,19 +135,23 @@ func (a *app) printAdvice(ctx context.Context, c *connection) error {
 	return err
 }
 
-func (a *app) printSchema(kind storeKind, r request, after int) (err error) {
+func (a *app) printSchema(kind storeKind, r request, after int, jobTables []string) (err error) {
 	schema := ""
 	if kind.printSchema != nil {
 		if schema, err = kind.printSchema(r); err != nil {
 			return err
 		}
 	}
-	schema, err = selectMigrations(schema, after)
+	jobScripts, err := a.formatJobScripts(kind.jobDatabase, jobTables, r.wantsBaseline)
 	if err != nil {
 		return err
 	}
-	if !r.wantsBaseline && kind.jobDatabase != "" {
-		defer a.suggest("A job table of an older version has a script of its own", "migrate", nil, "--print", "--job-table", "rheo_jobs")
+	schema, err = selectMigrations(schema, after, jobScripts)
+	if err != nil {
+		return err
+	}
+	if kind.jobDatabase != "" && len(jobTables) == 0 {
+		defer a.suggest("If you use package jobs, add --jobs, or print its table alone", "migrate", nil, "--print", "--job-table", defaultJobTable)
 	}
 	return a.printScript(r, schema)
 }
@@ -155,9 +170,9 @@ func (a *app) printScript(r request, schema string) error {
 // migrationTitle matches the comment above each SQL migration. The payload index has no version.
 var migrationTitle = regexp.MustCompile(`(?m)^-- (?:(\d{4})_\w+|payload_index)$`)
 
-// selectMigrations returns the migrations in script that are newer than version after, annotated for goose. A script
-// that has no SQL migrations is returned unchanged.
-func selectMigrations(script string, after int) (string, error) {
+// selectMigrations returns the migrations in script that are newer than version after, and then the job tables' scripts,
+// annotated for goose. A script that has no SQL migrations is returned unchanged.
+func selectMigrations(script string, after int, jobScripts []string) (string, error) {
 	titles := migrationTitle.FindAllStringSubmatchIndex(script, -1)
 	if len(titles) == 0 {
 		if after != 0 {
@@ -183,7 +198,6 @@ func selectMigrations(script string, after int) (string, error) {
 	if after < 0 || after > latest {
 		return "", usagef("--after is %d, must be 0 to %d, the last version that this rheo knows", after, latest)
 	}
-	header := gooseHeader
 	isPostgres := dollarQuote.MatchString(script)
 	if isPostgres {
 		var statements []string
@@ -191,17 +205,24 @@ func selectMigrations(script string, after int) (string, error) {
 			statements = append(statements, formatUpgrade(text)...)
 		}
 		texts = statements
-		if after > 0 && len(texts) > 1 {
-			header += "\n-- +goose NO TRANSACTION"
-		}
 	}
-	for i, text := range texts {
-		texts[i] = keepWhole(text)
+	texts = append(texts, jobScripts...)
+	header := gooseHeader
+	if isPostgres && after > 0 && len(texts) > 1 {
+		header += "\n-- +goose NO TRANSACTION"
 	}
-	return strings.Join(append([]string{header}, texts...), "\n\n"), nil
+	return joinForGoose(header, texts), nil
 }
 
 const gooseHeader = "-- +goose Up"
+
+func joinForGoose(header string, texts []string) string {
+	parts := []string{header}
+	for _, text := range texts {
+		parts = append(parts, keepWhole(text))
+	}
+	return strings.Join(parts, "\n\n")
+}
 
 // keepWhole marks SQL that contains a quoted body, because goose would otherwise split the body at each semicolon.
 func keepWhole(sql string) string {

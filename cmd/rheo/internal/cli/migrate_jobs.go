@@ -40,16 +40,34 @@ func (a *app) migrateJobTables(ctx context.Context, c *connection, names []strin
 	return tables, nil
 }
 
-func (a *app) printJobUpgrades(kind storeKind, r request, names []string) error {
-	parts := []string{gooseHeader}
-	for _, name := range names {
-		script, err := jobs.UpgradeScript(kind.jobDatabase, &jobs.Options{Table: name})
-		if err != nil {
-			return usagef("--job-table: %s", a.describeError(err))
-		}
-		parts = append(parts, keepWhole(limitLockWait(kind.jobDatabase, strings.TrimSpace(script))))
+const defaultJobTable = "rheo_jobs"
+
+// formatJobScripts returns a script for each table. A baseline gets plain definitions, which sqlc can read.
+func (a *app) formatJobScripts(database string, names []string, isBaseline bool) (scripts []string, err error) {
+	render := jobs.MigrationScript
+	if isBaseline {
+		render = jobs.Schema
 	}
-	return a.printScript(r, strings.Join(parts, "\n\n"))
+	for _, name := range names {
+		script, err := render(database, &jobs.Options{Table: name})
+		if err != nil {
+			return nil, usagef("--job-table: %s", a.describeError(err))
+		}
+		script = strings.TrimSpace(script)
+		if !isBaseline {
+			script = limitLockWait(database, script)
+		}
+		scripts = append(scripts, "-- The job table "+name+"\n"+script)
+	}
+	return scripts, nil
+}
+
+func (a *app) printJobTables(kind storeKind, r request, names []string) error {
+	scripts, err := a.formatJobScripts(kind.jobDatabase, names, false)
+	if err != nil {
+		return err
+	}
+	return a.printScript(r, joinForGoose(gooseHeader, scripts))
 }
 
 // limitLockWait gives a script the lock timeout that the store's own printed migrations have.

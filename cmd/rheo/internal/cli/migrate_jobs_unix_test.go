@@ -91,14 +91,42 @@ func TestPrintedJobUpgradeWorks(t *testing.T) {
 		s.runAsGoose(script)
 		lacks(s.t, s.run("migrate").stderr, "upgraded")
 		s.expectStatus(jobs.Succeeded, "scripted/old")
-		lacks(s.t, s.run("migrate", "--print").stderr, "job")
+		contains(s.t, s.run("migrate", "--print").stderr, "--jobs")
+		lacks(s.t, s.run("migrate", "--print", "--jobs").stderr, "job")
+	})
+}
+
+func TestPrintedScriptsIncludeJobTable(t *testing.T) {
+	t.Parallel()
+	onEachSQL(t, func(s *shellOf) {
+		s.ok("migrate")
+		_, database := s.openDatabase()
+		latest := regexp.MustCompile(`-- (\d{4})_baseline`).FindStringSubmatch(s.ok("migrate", "--print"))[1]
+		upgrade := []string{"migrate", "--print", "--jobs", "--after", strings.TrimLeft(latest, "0"), "--job-table", "old", "--job-table", "added"}
+		s.createOldJobTable("included", "old")
+		s.runAsGoose(s.ok(upgrade...))
+		if database != "sqlite" {
+			s.runAsGoose(s.ok(upgrade...))
+		}
+		s.runAsGoose(s.ok("migrate", "--print", "--job-table", "alone"))
+		baseline := s.ok("migrate", "--print", "--jobs")
+		ofJobs, hasStore := strings.CutPrefix(baseline, s.ok("migrate", "--print"))
+		if !hasStore {
+			s.t.Errorf("the script doesn't start with the store's baseline:\n%s", baseline)
+		}
+		s.runAsGoose(ofJobs)
+		for _, table := range []string{"old", "added", "alone", "rheo_jobs"} {
+			contains(s.t, s.ok("migrate", "--job-table", table, "--json"), table+`","upgraded":false`)
+		}
 	})
 }
 
 func TestJobTableFlagMistakes(t *testing.T) {
 	t.Parallel()
 	newShell(t).refused(exitUsage, "file: has no job tables", "migrate", "--job-table", "x")
+	newShell(t).refused(exitUsage, "file: has no job tables", "migrate", "--print", "--jobs")
 	s := newSQLite(t)
+	s.refused(exitUsage, "needs --print", "migrate", "--jobs")
 	s.refused(exitUsage, "leave out --after", "migrate", "--print", "--job-table", "x", "--after", "0")
 	s.refused(exitUsage, "letters, digits", "migrate", "--print", "--job-table", "x; y")
 	s.refused(exitUsage, "has no value", "migrate", "--print", "--job-table", "")
