@@ -9,7 +9,7 @@
 //
 // To test retries, ordering or several handlers together, use [New] and [Consume] inside [testing/synctest.Test],
 // whose fake clock gets through hours of retries in less than a second. [Events] and [RequireAppended] check what
-// your code has appended.
+// your code has appended, and [Jobs] and [RequireInserted] which jobs it has inserted.
 //
 // Transactional code needs a real database. Get a client from pgstoretest, mysqlstoretest or sqlitestoretest, and
 // use [HandleIn] instead of Handle. Every function that takes a client, stream or group works with any store.
@@ -71,14 +71,15 @@ func Payloads[T any](tb testing.TB, stream *rheo.Stream, eventType *rheo.Type[T]
 }
 
 // RequireAppended returns the single event in the stream that matches the filter. If there is not exactly one, it
-// fails the test and lists the stream's events. To check for any other number, use [Events].
+// fails the test and lists the stream's events. To check for any other number, use [Events]. For a job, use
+// [RequireInserted].
 func RequireAppended(tb testing.TB, stream *rheo.Stream, filter rheo.Filter) rheo.Event {
 	tb.Helper()
 	selected := Events(tb, stream, filter)
 	if len(selected) != 1 {
-		description := describeEvents(Events(tb, stream, rheo.Filter{}))
+		description := describeContents("stream", Events(tb, stream, rheo.Filter{}), describeEvent)
 		if len(selected) == 0 {
-			description += "\n" + uncommittedHint
+			description += "\n" + explainMissing(tb, stream)
 		}
 		tb.Fatalf("rheotest: the filter %s selects %d events of stream %q, want 1. %s",
 			rheo.JSON(filter), len(selected), stream.Name(), description)
@@ -90,17 +91,35 @@ const uncommittedHint = `Events from AppendTx appear only when their transaction
 runs inside a transaction that it rolls back, commit instead, and give the test
 its own database with pgstoretest, mysqlstoretest or sqlitestoretest.`
 
-func describeEvents(events []rheo.Event) string {
+const queueHint = `The stream belongs to a job queue, and lacks the jobs that are delayed or have
+another priority. To check for a job, use RequireInserted or RequireInsertedTx.`
+
+func explainMissing(tb testing.TB, stream *rheo.Stream) string {
+	tb.Helper()
+	info, err := stream.Info(tb.Context())
+	requireNoError(tb, err)
+	if len(info.JobTables) > 0 {
+		return queueHint
+	}
+	return uncommittedHint
+}
+
+func describeEvent(e rheo.Event) string {
+	return fmt.Sprintf("ID %q, type %q, key %q, payload %.200s", e.ID, e.Type, e.Key, e.Payload)
+}
+
+// describeContents lists the first items of a "stream" or a "queue".
+func describeContents[T any](container string, items []T, describe func(T) string) string {
 	const maxListed = 20
-	if len(events) == 0 {
-		return "The stream is empty."
+	if len(items) == 0 {
+		return "The " + container + " is empty."
 	}
-	lines := []string{"The stream has:"}
-	for _, e := range events[:min(len(events), maxListed)] {
-		lines = append(lines, fmt.Sprintf("ID %q, type %q, key %q, payload %.200s", e.ID, e.Type, e.Key, e.Payload))
+	lines := []string{"The " + container + " has:"}
+	for _, item := range items[:min(len(items), maxListed)] {
+		lines = append(lines, describe(item))
 	}
-	if len(events) > maxListed {
-		lines = append(lines, fmt.Sprintf("and %d more", len(events)-maxListed))
+	if len(items) > maxListed {
+		lines = append(lines, fmt.Sprintf("and %d more", len(items)-maxListed))
 	}
 	return strings.Join(lines, "\n")
 }

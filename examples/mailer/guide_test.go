@@ -134,6 +134,22 @@ func TestSignUp(t *testing.T) {
 	expect(t, s.listJobs(t, jobs.Succeeded), "reminder alice, welcome alice")
 }
 
+func TestSignUpInsertsJobs(t *testing.T) {
+	client, db := sqlitestoretest.New(t, "sqlite")
+	mail, err := jobs.Open(t.Context(), client, sqlitestore.NewTransactor(db), "mail", nil)
+	must(t, err)
+	tx, err := db.BeginTx(t.Context(), nil)
+	must(t, err)
+	defer tx.Rollback()
+
+	must(t, signUp(t.Context(), tx, mail, "bob", Message{To: "bob@example.org"}))
+
+	reminder := rheotest.RequireInsertedTx(t, mail, tx, Reminder)
+	if reminder.Args.To != "bob@example.org" || time.Until(reminder.RunAt) < 48*time.Hour {
+		t.Errorf("got %+v", reminder)
+	}
+}
+
 func TestInsertMany(t *testing.T) {
 	ctx := t.Context()
 	s := newService(t)

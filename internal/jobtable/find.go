@@ -43,6 +43,11 @@ func (t *Table) Find(ctx context.Context, detail Detail, ids ...string) (map[str
 	return byID, nil
 }
 
+// ListAll returns all of a group's rows that conn sees. It has no limit, because it is for users' tests.
+func (t *Table) ListAll(ctx context.Context, conn Conn, stream *Stream, group string) ([]*Row, error) {
+	return t.readRows(ctx, conn, Whole, "list_all", stream.ID, group)
+}
+
 // HasRow reports whether tx sees a row with the ID, and locks nothing.
 func (t *Table) HasRow(ctx context.Context, tx Tx, id string) (bool, error) {
 	rows, err := t.readRows(ctx, tx, State, "find", id)

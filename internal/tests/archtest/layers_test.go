@@ -175,6 +175,8 @@ func importFault(e importEdge, modules []string) string {
 		return ""
 	case e.Dir == "dashboard" && to == "jobs": // it shows the jobs, and both are in the root module
 		return ""
+	case e.Dir == "rheotest" && (to == "jobs" || target == internal): // it reads a queue's jobs through a hook
+		return ""
 	case target == internal && !inRoot && moduleOf(to, modules) == "." && !servesProject(e.Dir):
 		return "the root's internal packages are for the root module: another module's version may differ"
 	case !same && !slices.Contains(mayImport[from], target):

@@ -25,6 +25,10 @@ SELECT {:state}, args, metadata FROM {table} {use PRIMARY} WHERE id IN ({list})
 -- name: find_whole
 SELECT {:state}, args, metadata, result, is_result_encoded, COALESCE(progress, '') FROM {table} {use PRIMARY} WHERE id IN ({list})
 
+-- name: list_all
+SELECT {:state}, args, metadata, result, is_result_encoded, COALESCE(progress, '') FROM {table} {use in_status}
+WHERE stream_id = $1 AND id <> '' AND consumer_group = $2
+
 -- name: lock
 SELECT {:state} FROM {table} WHERE id = $1 {for update}
 
