@@ -35,7 +35,7 @@ func (t *Table[X]) listAll(ctx context.Context, tx any) (jobs []Job, err error) 
 		}
 	}
 	own := t.own.stream.Name()
-	for _, name := range listStreamNames(own) {
+	for _, name := range jobtable.ListStreamNames(own) {
 		stream, err := conn.FindStream(ctx, name)
 		if name != own && (errors.Is(err, rheo.ErrNotFound) || err == nil && stream.ClassOf() != own) {
 			continue
