@@ -54,6 +54,9 @@ type State struct {
 	// MoreDeadLetters is true if the list is incomplete.
 	DeadLetters     []rheo.DeadLetter
 	MoreDeadLetters bool
+	// Cancelled is how many of the unfinished events are cancelled jobs, which count as no backlog. A [Reader] does not
+	// fill it in.
+	Cancelled int64
 	// FormatTime formats the times that appear in messages. Default: a format like 2026-05-17 09:30:00Z.
 	FormatTime func(time.Time) string
 
@@ -267,7 +270,9 @@ type diagnosis struct {
 }
 
 func newDiagnosis(s *State) *diagnosis {
-	d := &diagnosis{State: s, g: &s.Group, age: s.measureAge(), samples: s.listSamples(), failed: s.countFailed()}
+	samples := s.listSamples() // with the cancelled jobs, whose absence from the last sample would look like progress
+	s = s.dropCancelled()
+	d := &diagnosis{State: s, g: &s.Group, age: s.measureAge(), samples: samples, failed: s.countFailed()}
 	d.readEvidence()
 	d.longestStay = d.measureLongestStay()
 	d.likelyStay = min(d.longestStay, d.estimateOldestStay())

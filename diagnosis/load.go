@@ -114,6 +114,9 @@ func (d *diagnosis) describeLoad() string {
 	if d.hasEvidence && d.calls.IsAtWork() && d.countHandlers() > 0 {
 		busy = fmt.Sprintf("On average, %.1f of %s are busy.", d.measureBusyHandlers(), wording.Count(d.countHandlers(), "handler"))
 	}
+	if d.isDisplaced() {
+		busy = "Jobs of other priorities are using all the handlers that it doesn't have."
+	}
 	if d.calls.StoreLatency >= time.Millisecond {
 		store = "A store call takes " + formatLatency(d.calls.StoreLatency) + "."
 	}
