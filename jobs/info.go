@@ -3,6 +3,7 @@ package jobs
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -44,7 +45,8 @@ type Counts struct {
 	// WaitingSince is when the oldest of them fell due, or zero if there is none.
 	WaitingSince time.Time `json:"waiting_since,omitzero"`
 	Running      int64     `json:"running"`
-	// Delayed is the number of jobs that aren't due yet, including the next run of each periodic job.
+	// Delayed is the number of jobs that aren't due yet, including the next run of each periodic job. While no worker is
+	// running, such jobs stay in this count after they have fallen due.
 	Delayed int64 `json:"delayed"`
 	// Failed is the number of jobs whose last attempt has failed, and that nobody has retried or discarded.
 	Failed int64 `json:"failed"`
@@ -78,10 +80,14 @@ func (t *Table[X]) Info(ctx context.Context) (QueueInfo, error) {
 }
 
 // Queues describes the named queues, or all if there are no names, sorted by name. It takes a few round trips for any number
-// of them. If a stream has jobs in several groups, each is a queue with the stream's name.
+// of them. If a stream has jobs in several groups, each is a queue with the stream's name. For a name such as
+// "mail:low", the result is the queue mail with only that priority.
 func (a *Admin) Queues(ctx context.Context, names ...string) ([]QueueInfo, error) {
 	const action = "describe the queues"
 	sources, err := a.listSources(ctx, &Filter{Streams: names})
+	if errors.Is(err, rheo.ErrNotFound) && len(names) == 1 {
+		err = fmt.Errorf("%w: there is no queue %.300q", rheo.ErrNotFound, names[0])
+	}
 	if err != nil {
 		return nil, wrapError(action, err)
 	}
@@ -144,10 +150,12 @@ func findPriority(stream *jobtable.Stream) Priority {
 func countJobs(g *rheo.GroupInfo, schedule rheo.ScheduleInfo, tally jobtable.Tally) Counts {
 	counts := Counts{
 		Running: min(tally.Running, g.InFlight), // the job of a worker that has gone keeps its status
-		Delayed: max(schedule.Waiting-tally.CancelledLater, 0),
 		Failed:  g.DeadLetters,
 	}
-	counts.Backlog = max(g.Unfinished-counts.Running-tally.CancelledDue, 0)
+	waiting := g.Unfinished - counts.Running
+	cancelled := min(tally.CancelledDue, waiting) // the others are still scheduled, because no worker has run since they fell due
+	counts.Backlog = waiting - cancelled
+	counts.Delayed = max(schedule.Waiting-tally.CancelledLater-(tally.CancelledDue-cancelled), 0)
 	if counts.Backlog > 0 {
 		counts.WaitingSince = cmp.Or(tally.EarliestDue, g.OldestUnfinished)
 	}
