@@ -62,8 +62,9 @@ var layers = map[string]layer{
 	"internal/tests/await":      marks,
 	"internal/testhook":         hooks,
 
-	"diagnosis":        analysis,
-	"internal/reasons": analysis,
+	"diagnosis":            analysis,
+	"internal/reasons":     analysis,
+	"internal/queuehealth": analysis,
 
 	"rheosuture":    integration,
 	"rheowatermill": integration,
@@ -173,7 +174,7 @@ func importFault(e importEdge, modules []string) string {
 		return ""
 	case from == store && (to == "internal/timing" || to == "internal/dberr"): // helpers that each store would otherwise copy
 		return ""
-	case e.Dir == "dashboard" && to == "jobs": // it shows the jobs, and both are in the root module
+	case (e.Dir == "dashboard" || e.Dir == "internal/queuehealth") && to == "jobs": // they show the jobs, and are in the root module too
 		return ""
 	case target == internal && !inRoot && moduleOf(to, modules) == "." && !servesProject(e.Dir):
 		return "the root's internal packages are for the root module: another module's version may differ"
