@@ -39,6 +39,9 @@ func (v *view) loadConfirm(ctx context.Context) (any, error) {
 	}
 	switch a.Name {
 	case pause, resume:
+		if s.IsQueue {
+			return v.confirmQueuePause(ctx, a, &g, &s)
+		}
 		return v.confirmPause(a, &g), nil
 	case pauseKey, resumeKey:
 		return v.confirmKeyPause(ctx, a, &g)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
+	"github.com/rheo-go/rheo/jobs"
 )
 
 // The group page answers "is it keeping up, and if not, why?". It shows the problems (problems.go), the partition
@@ -39,6 +40,8 @@ type groupPage struct {
 	Settings    string
 	Changed     string // describes the last change to the settings
 	Actions     []offer
+	Queue       *queueRow     // set if the group runs jobs
+	Priority    jobs.Priority // set if its queue has several
 }
 
 func (v *view) loadGroup(ctx context.Context) (any, error) {
@@ -56,7 +59,8 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	state := &states[0]
+	state := new(diagnosis.State)
+	*state = states[0] // requests share the original
 	page := &groupPage{GroupInfo: *g, Charts: newCharts(v.history.pointsOf(g, state.Timeline.Samples), hasFilter(g)), Settings: describeSettings(g)}
 	page.Changed = describeLastChange(g.Config.Revision, g.LastChange)
 	page.Sample = describeSample(pending)
@@ -66,11 +70,12 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	if v.StoreError != nil {
 		page.Warning = "The store is not responding. These counts are from " + formatSeconds(v.countedAt()) + "."
 	}
+	v.addQueue(ctx, page, state)
 	report := diagnosis.Diagnose(state)
 	page.Report = report
 	page.Problems = listProblems(state, &report)
 	v.illustrate(page.Problems)
-	page.Title, page.Text = describeGroup(g, page.Problems, report.KeepsUp)
+	page.Title, page.Text = describeGroup(g, page.Subject(), page.Problems, report.KeepsUp)
 	page.Strips, page.All, page.Hidden = v.chooseStrips(v.drawPartitions(g, pending, pendingErr == nil))
 	page.Consumers = v.listProcesses(g, pending)
 	page.Work = v.listWork(id, pending)
@@ -106,6 +111,35 @@ func (v *view) loadGroup(ctx context.Context) (any, error) {
 	return page, nil
 }
 
+// addQueue relates a group that runs jobs to its queue. The page still works if the jobs can't be read.
+func (v *view) addQueue(ctx context.Context, page *groupPage, state *diagnosis.State) {
+	id := groupID{page.Stream, page.Name}
+	page.Priority = v.Progress.findPriority(id)
+	if v.StoreError != nil || !slices.Contains(v.Progress.findStream(id.Stream).jobGroups(), id.Group) {
+		return
+	}
+	q, _, err := v.findQueue(ctx, id)
+	if err != nil {
+		page.Warning = cmp.Or(page.Warning, describeUnreadJobs(err))
+		return
+	}
+	row := newQueueRow(q)
+	page.Queue = &row
+	for i := range q.Priorities {
+		if p := &q.Priorities[i]; p.Group.Stream == id.Stream {
+			p.LeaveOutCancelled(state)
+		}
+	}
+}
+
+// Subject returns what the page's headlines call the group.
+func (p *groupPage) Subject() string {
+	if p.Priority != "" {
+		return "The " + string(p.Priority) + " priority"
+	}
+	return p.Name
+}
+
 func (v *view) findGroup(ctx context.Context, id groupID) (*rheo.GroupInfo, error) {
 	if g := v.Progress.findStream(id.Stream).findGroup(id.Group); g != nil {
 		return g, nil
@@ -117,14 +151,14 @@ func (v *view) findGroup(ctx context.Context, id groupID) (*rheo.GroupInfo, erro
 	return &g, err
 }
 
-func describeGroup(g *rheo.GroupInfo, problems []problem, keepsUp bool) (title, text string) {
+func describeGroup(g *rheo.GroupInfo, subject string, problems []problem, keepsUp bool) (title, text string) {
 	switch {
 	case len(problems) > 0:
-		title = g.Name + " " + problems[0].Summary
+		title = subject + " " + problems[0].Summary
 	case keepsUp:
-		title = g.Name + " is keeping up"
+		title = subject + " is keeping up"
 	default:
-		title = g.Name + " has " + countOf(g.Unfinished, "unfinished event")
+		title = subject + " has " + countOf(g.Unfinished, "unfinished event")
 	}
 	if g.Unfinished == 0 {
 		return title, "All events are finished."

@@ -4,14 +4,15 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
 )
 
-// The overview answers "is something wrong?". It lists the problems of all groups, most urgent first, followed by a
-// table of groups for each stream.
+// The overview answers "is something wrong?". It lists the problems of all groups, most urgent first, followed by the
+// job queues and a table of the other groups for each stream.
 
 type overviewPage struct {
 	Title, Text  string
@@ -20,11 +21,14 @@ type overviewPage struct {
 	MoreProblems int64
 	Tables       []groupTable
 	MoreStreams  int64
+	Queues       []queueRow
+	MoreQueues   int64
 }
 
 const (
 	maxProblems = 12
 	maxTables   = 100
+	maxQueues   = 20
 )
 
 func (v *view) loadOverview(ctx context.Context) (any, error) {
@@ -32,11 +36,18 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 		return nil, v.StoreError
 	}
 	page := &overviewPage{Title: "No streams yet", Text: "A stream appears here once your service has created it. Or create one now:"}
+	ofQueues := v.addQueues(ctx, page)
 	var groups []rheo.GroupInfo
-	for i := range v.Progress.Streams {
-		s := &v.Progress.Streams[i]
+	for _, s := range v.Progress.Streams {
+		if ofQueues.total > 0 && len(s.JobTables) > 0 {
+			inQueues := s.jobGroups()
+			s.Groups = slices.DeleteFunc(slices.Clone(s.Groups), func(g rheo.GroupInfo) bool { return slices.Contains(inQueues, g.Name) })
+			if len(s.Groups) == 0 {
+				continue
+			}
+		}
 		groups = append(groups, s.Groups...)
-		page.Tables = append(page.Tables, v.newGroupTable(s, len(v.Progress.Streams)))
+		page.Tables = append(page.Tables, v.newGroupTable(&s, len(v.Progress.Streams)))
 	}
 	var states []diagnosis.State
 	if v.StoreError == nil {
@@ -45,11 +56,11 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 			return nil, err
 		}
 	}
-	verdicts := verdicts{groups: len(states)}
+	ofGroups := verdicts{noun: "group", total: len(states)}
 	partial := 0
 	for i := range states {
 		report := diagnosis.Diagnose(&states[i])
-		verdicts.add(&report)
+		ofGroups.add(report.KeepsUp, report.Findings)
 		if len(report.Missing) > 0 {
 			partial++
 		}
@@ -69,21 +80,67 @@ func (v *view) loadOverview(ctx context.Context) (any, error) {
 		page.Tables = page.Tables[:maxTables]
 		page.MoreStreams = int64(more)
 	}
-	if len(page.Tables) > 0 {
-		page.Title, page.Text = verdicts.describe()
+	if len(page.Tables)+len(page.Queues) > 0 {
+		page.Title, page.Text = describeBoth(ofGroups, ofQueues)
 	}
 	return page, nil
 }
 
-// verdicts counts the groups by health. A group may fall into none of the categories, for example while catching up.
-type verdicts struct{ groups, needAttention, keepUp, unchecked int }
+// addQueues lists the queues and their problems. If they can't be read, it lists none, so that their groups appear instead.
+func (v *view) addQueues(ctx context.Context, page *overviewPage) verdicts {
+	if v.StoreError != nil {
+		return verdicts{}
+	}
+	queues, err := v.readQueues(ctx, "")
+	if err != nil {
+		page.Warning = describeUnreadJobs(err)
+	}
+	counted := verdicts{noun: "queue", total: len(queues)}
+	for i := range queues {
+		q := &queues[i]
+		var worst []diagnosis.Finding
+		if len(q.Problems) > 0 {
+			worst = append(worst, q.Problems[0].Finding)
+		}
+		counted.add(q.KeepsUp, worst)
+		page.Problems = append(page.Problems, v.listQueueProblems(q)...)
+	}
+	page.Queues = listQueueRows(queues)
+	if more := len(page.Queues) - maxQueues; more > 0 {
+		page.Queues = page.Queues[:maxQueues]
+		page.MoreQueues = int64(more)
+	}
+	return counted
+}
 
-func (v *verdicts) add(report *diagnosis.Report) {
+// describeBoth leads with the groups, unless there are none or the queues are worse off.
+func describeBoth(first, second verdicts) (title, text string) {
+	if second.total == 0 {
+		return first.describe()
+	}
+	if first.total == 0 || second.needAttention > first.needAttention {
+		first, second = second, first
+	}
+	title, text = first.describe()
+	if second.total > 0 {
+		other, _ := second.describe()
+		text = strings.TrimSpace(text + " " + other + ".")
+	}
+	return title, text
+}
+
+// verdicts counts groups or queues by health. One may fall into none of the categories, for example while catching up.
+type verdicts struct {
+	noun                                    string
+	total, needAttention, keepUp, unchecked int
+}
+
+func (v *verdicts) add(keepsUp bool, findings []diagnosis.Finding) {
 	switch {
-	case report.KeepsUp:
+	case keepsUp:
 		v.keepUp++
-	case len(report.Findings) == 0 || report.Findings[0].Severity == diagnosis.Info:
-	case report.Findings[0].Cause == diagnosis.Incomplete:
+	case len(findings) == 0 || findings[0].Severity == diagnosis.Info:
+	case findings[0].Cause == diagnosis.Incomplete:
 		v.unchecked++
 	default:
 		v.needAttention++
@@ -92,23 +149,23 @@ func (v *verdicts) add(report *diagnosis.Report) {
 
 func (v *verdicts) describe() (title, text string) {
 	switch {
-	case v.groups == 0:
+	case v.total == 0:
 		return "No groups yet", "A group reads a stream. It appears here once your service has created it."
-	case v.keepUp == v.groups && v.groups == 1:
-		return "The group is keeping up", ""
-	case v.keepUp == v.groups && v.groups == 2:
-		return "Both groups are keeping up", ""
-	case v.keepUp == v.groups:
-		return "All " + formatNumber(v.groups) + " groups are keeping up", ""
+	case v.keepUp == v.total && v.total == 1:
+		return "The " + v.noun + " is keeping up", ""
+	case v.keepUp == v.total && v.total == 2:
+		return "Both " + v.noun + "s are keeping up", ""
+	case v.keepUp == v.total:
+		return "All " + countOf(v.total, v.noun) + " are keeping up", ""
 	case v.needAttention == 0 && v.unchecked > 0:
-		title = countOf(v.unchecked, "group") + " could not be checked"
+		title = countOf(v.unchecked, v.noun) + " could not be checked"
 	case v.needAttention == 0:
-		title = "No group needs attention"
+		title = "No " + v.noun + " needs attention"
 	default:
-		title = countVerb(int64(v.needAttention), "group", "needs", "need") + " attention"
+		title = countVerb(int64(v.needAttention), v.noun, "needs", "need") + " attention"
 	}
 	if v.keepUp > 0 {
-		text = countVerb(int64(v.keepUp), "group", "is", "are") + " keeping up."
+		text = countVerb(int64(v.keepUp), v.noun, "is", "are") + " keeping up."
 	}
 	return title, text
 }

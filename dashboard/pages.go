@@ -44,6 +44,8 @@ var pages = map[string]page{
 	"confirm":       {"confirm", false, (*view).loadConfirm},
 	"replay":        {"replay", false, (*view).loadReplay},
 	"find":          {"find", false, (*view).loadFind},
+	"queues":        {"queues", true, (*view).loadQueues},
+	"queue":         {"queue", true, (*view).loadQueue},
 	"jobs":          {"jobs", true, (*view).loadJobs},
 	"job":           {"job", true, (*view).loadJob},
 	retryJobs.name:  retryJobs.confirmationPage(),
@@ -183,7 +185,7 @@ var templates = sync.OnceValue(func() map[string]*template.Template {
 		"headline": reasons.Headline, "seen": formatSeen, "work": formatWork, "due": formatDue, "key": wording.Key,
 		"line": formatLine, "show": showControls, "shorten": shorten, "axis": func() []axisMark { return axisOfAges },
 	})
-	shared = template.Must(shared.ParseFS(templateFiles, "frame.html", "parts.html", "search.html", "pictures.html", "event.html"))
+	shared = template.Must(shared.ParseFS(templateFiles, "frame.html", "parts.html", "search.html", "pictures.html", "event.html", "queue_parts.html"))
 	all := make(map[string]*template.Template)
 	names := []string{"error", "overtaken", "report"}
 	for _, p := range pages {

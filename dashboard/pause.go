@@ -23,10 +23,15 @@ func (v *view) offerPause(g *rheo.GroupInfo) offer {
 func (v *view) offerPauseAction(a action, id groupID) offer {
 	q := id.query()
 	q.Set("action", a.Name)
-	return offer{
+	o := offer{
 		Label: a.Verb + "…", URL: "confirm?" + q.Encode(), Why: a.Verb + " the group", Command: v.Command("group "+a.Name, []string{id.Stream, id.Group}),
 		IsMain: a.Name == resume, CanClick: v.User != "",
 	}
+	if v.Progress.findPriority(id) != "" {
+		o.Why = a.Verb + " this priority"
+		o.Label = o.Why + "…"
+	}
+	return o
 }
 
 func (v *view) confirmPause(a action, g *rheo.GroupInfo) *confirmPage {
@@ -38,15 +43,11 @@ func (v *view) confirmPause(a action, g *rheo.GroupInfo) *confirmPage {
 		Text:    countVerb(g.Unfinished, "event", "is", "are") + " unfinished. " + fmt.Sprintf(a.Explain, id.Group) + describeCurrentPause(g.Paused),
 		Command: v.Command("group "+a.Name, []string{id.Stream, id.Group}), Back: selection{groupID: id}.returnURL(a),
 	}
-	if v.hasOtherPriorities(id.Stream) {
-		page.Text += " This applies only to the stream " + id.Stream + ", because each of the queue's priorities has a group of its own."
+	if priority := v.Progress.findPriority(id); priority != "" {
+		page.Title = a.Verb + " only the " + string(priority) + " priority?"
+		page.Text += " The other priorities are not affected. To " + a.Name + " them all, use the queue's page."
 	}
 	return page
-}
-
-func (v *view) hasOtherPriorities(stream string) bool {
-	s := v.Progress.findStream(stream)
-	return s != nil && len(v.Progress.listClasses(s.queueName())) > 0
 }
 
 // describeCurrentPause returns a sentence that starts with a space, or "" if there is no pause.

@@ -113,7 +113,7 @@ func (v *view) logAction(ctx context.Context, a action, s *selection, form url.V
 	v.options.Logger.LogAttrs(ctx, slog.LevelInfo, auditMessage, slog.String("user", v.User),
 		slog.String("action", a.Name), slog.String("stream", s.Stream), slog.String("group", s.Group), slog.Int("events", events),
 		slog.String("reason", s.Reason), slog.String("key", form.Get("key")), slog.String("search", formatCommand(s.Search.flags()...)),
-		slog.Bool("out_of_order", form.Get(outOfOrderField) == "yes"))
+		slog.Bool("out_of_order", form.Get(outOfOrderField) == "yes"), slog.Bool("whole_queue", s.IsQueue))
 }
 
 func (v *view) perform(ctx context.Context, a action, s *selection, form url.Values) (result outcome, err error) {
@@ -132,7 +132,11 @@ func (v *view) perform(ctx context.Context, a action, s *selection, form url.Val
 	case replay:
 		result, err = v.runReplay(ctx, &g, form)
 	case pause, resume, pauseKey, resumeKey:
-		result, err = v.runPause(ctx, a, &g, form)
+		if s.IsQueue && (a.Name == pause || a.Name == resume) {
+			result, err = v.runQueuePause(ctx, a, s.groupID, form)
+		} else {
+			result, err = v.runPause(ctx, a, &g, form)
+		}
 	case retryKey, giveUpKey:
 		result, err = v.runKeyAction(ctx, a, &g, s, form)
 	default:

@@ -3,6 +3,7 @@ package dashboard
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
@@ -14,11 +15,12 @@ import (
 type problem struct {
 	groupID
 	diagnosis.Finding
-	Outlook string // set only on one of a group's problems
-	Line    string // the suggested command, quoted for a shell
-	Strip   *strip // the first partition with a retry
-	Bars    *bars  // when events became dead letters
-	Resume  offer  // set if the group is paused
+	Outlook string    // set only on one of a group's problems
+	Line    string    // the suggested command, quoted for a shell
+	Strip   *strip    // the first partition with a retry
+	Bars    *bars     // when events became dead letters
+	Resume  offer     // set if the group is paused
+	Queue   *queueRow // set if this is a problem of a queue, which has no diagram and no state
 
 	state *diagnosis.State
 }
@@ -39,20 +41,24 @@ func (p *problem) Sign() string {
 // readStates loads the groups' states for diagnosis. Requests with the same key share the result. Read errors are not
 // returned, because each state's report says what is missing.
 func (v *view) readStates(ctx context.Context, key string, groups ...rheo.GroupInfo) ([]diagnosis.State, error) {
-	const limitGroups = 4 * maxProblems // more than maxProblems, because most limits cause no problem
 	return share(ctx, v.Dashboard, "states "+key, func(ctx context.Context, _ []diagnosis.State) ([]diagnosis.State, error) {
-		ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
-		defer cancel()
-		reader := diagnosis.Reader{Client: v.client, At: v.countedAt(), History: &v.history.lastMinute, LimitGroups: limitGroups}
-		reader.Keys = fewLimits + 1 // to find out whether there are more
-		states, _ := reader.Read(ctx, groups...)
-		for i := range states {
-			s := &states[i]
-			s.Group.Holds = v.listHolds(&s.Group)
-			s.FormatTime = formatTime
-		}
-		return states, nil
+		return v.loadStates(ctx, v.countedAt(), groups), nil
 	})
+}
+
+func (v *view) loadStates(ctx context.Context, countedAt time.Time, groups []rheo.GroupInfo) []diagnosis.State {
+	const limitGroups = 4 * maxProblems // more than maxProblems, because most limits cause no problem
+	ctx, cancel := context.WithTimeout(ctx, detailsTimeout)
+	defer cancel()
+	reader := diagnosis.Reader{Client: v.client, At: countedAt, History: &v.history.lastMinute, LimitGroups: limitGroups}
+	reader.Keys = fewLimits + 1 // to find out whether there are more
+	states, _ := reader.Read(ctx, groups...)
+	for i := range states {
+		s := &states[i]
+		s.Group.Holds = v.listHolds(&s.Group)
+		s.FormatTime = formatTime
+	}
+	return states
 }
 
 func listProblems(s *diagnosis.State, report *diagnosis.Report) (problems []problem) {
@@ -69,11 +75,10 @@ func listProblems(s *diagnosis.State, report *diagnosis.Report) (problems []prob
 func (v *view) illustrate(problems []problem) {
 	for i := range problems {
 		p := &problems[i]
-		if c := p.Command; c != nil && c.Flag != "" {
-			p.Line = v.Command(c.Name, c.Args, c.Flag, c.Value)
-		} else if c != nil {
-			p.Line = v.Command(c.Name, c.Args)
+		if p.Queue != nil {
+			continue
 		}
+		p.Line = v.formatAdvised(p.Command)
 		switch p.Cause {
 		case diagnosis.Paused:
 			p.Resume = v.offerPause(&p.state.Group)
@@ -83,6 +88,16 @@ func (v *view) illustrate(problems []problem) {
 			p.Bars = drawDeadLetters(p.state.DeadLetters)
 		}
 	}
+}
+
+func (v *view) formatAdvised(c *diagnosis.Command) string {
+	switch {
+	case c == nil:
+		return ""
+	case c.Flag != "":
+		return v.Command(c.Name, c.Args, c.Flag, c.Value)
+	}
+	return v.Command(c.Name, c.Args)
 }
 
 // drawFailingPartition draws the first partition with a retry. It returns nil if there is no such partition, or if the

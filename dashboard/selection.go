@@ -25,6 +25,8 @@ type selection struct {
 	HasReason bool
 	Search    search // only for dead letters
 	IsAll     bool   // the user has explicitly selected all of the group's failures
+	// IsQueue extends a pause or its end to all priorities of the group's queue.
+	IsQueue bool
 	// Until excludes later failures, which the user has not seen. Optional.
 	Until time.Time
 	// List is the URL query of the list to return to afterwards. Optional.
@@ -45,6 +47,9 @@ func (s selection) query() url.Values {
 	if s.IsAll {
 		q.Set("all", "yes")
 	}
+	if s.IsQueue {
+		q.Set("queue", "yes")
+	}
 	if !s.Until.IsZero() {
 		q.Set("until", s.Until.UTC().Format(time.RFC3339Nano))
 	}
@@ -57,7 +62,7 @@ func (s selection) query() url.Values {
 func parseSelection(q url.Values) (selection, error) {
 	s := selection{
 		groupID: groupID{q.Get("stream"), q.Get("group")}, Reason: q.Get("reason"), HasReason: q.Has("reason"), Search: parseSearch(q),
-		IsAll: q.Get("all") == "yes", List: q.Get("list"),
+		IsAll: q.Get("all") == "yes", IsQueue: q.Get("queue") == "yes", List: q.Get("list"),
 	}
 	var err error
 	if q.Has("until") {
@@ -117,6 +122,8 @@ func (s selection) filter(failures []failure) []failure {
 func (s selection) returnPage(a action) (name string, q url.Values) {
 	list, _ := url.ParseQuery(s.List)
 	switch {
+	case s.IsQueue:
+		return "queue", url.Values{"name": {s.Stream}, "group": {s.Group}}
 	case a.Name != redrive && a.Name != discard:
 		return "group", s.groupID.query()
 	case len(list) > 0:

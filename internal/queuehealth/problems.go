@@ -36,17 +36,17 @@ var rewordings = map[diagnosis.Cause]rewording{
 	diagnosis.NoConsumer: {
 		"has no workers", "Start its processes. If they are running, check that they use this database, and look in their logs for errors.", "",
 	},
-	diagnosis.AllFailing:     {"is failing on nearly all jobs", "Fix the cause, then retry the jobs that have failed. To see them:", "retrying,failed"},
-	diagnosis.Blocked:        {"has too many unfinished jobs to start new ones", "Fix the handler, or restart its process. To see them:", "running,retrying"},
+	diagnosis.AllFailing:     {"is failing on nearly all jobs", "Fix the cause, then retry any jobs that have failed for good. To see the errors:", "retrying"},
+	diagnosis.Blocked:        {"has too many unfinished jobs to start new ones", "Fix the handler, or restart its process. To see them:", "retrying"},
 	diagnosis.NotFetching:    {"has workers that are not starting its jobs", checkLogs, ""},
 	diagnosis.HandlersStuck:  {"has running jobs that are not finishing", seeRunning, "running"},
 	diagnosis.OldEvent:       {"has a job that is taking unusually long", seeRunning, "running"},
 	diagnosis.SomeFailing:    {"", "Fix the cause, and the jobs will continue. To see those that have failed:", "retrying"},
 	diagnosis.Retrying:       {"has jobs that keep failing", seeFailing, "retrying"},
 	diagnosis.KeyBlocked:     {"has failing jobs that hold up later ones", seeFailing, "retrying"},
-	diagnosis.Released:       {"keeps snoozing its jobs", "Find out what the handlers are waiting for. To see the jobs:", "queued,retrying"},
+	diagnosis.Released:       {"keeps snoozing its jobs", "Find out what the handlers are waiting for.", ""},
 	diagnosis.ScheduleLate:   {"is not starting its delayed jobs", checkLogs, ""},
-	diagnosis.NoProgress:     {"is leaving jobs unfinished", checkLogs + " To see the jobs:", "queued,running,retrying"},
+	diagnosis.NoProgress:     {"is leaving jobs unfinished", checkLogs, ""},
 	diagnosis.DeadLetters:    {"has failed jobs", "Fix the cause, then retry them. To see them:", "failed"},
 	diagnosis.FilterConflict: {"has a filter that differs from its program's", "Make the stored filter and the program agree.", ""},
 }
@@ -92,8 +92,14 @@ func (q *Queue) reword(p *Priority, found diagnosis.Finding) diagnosis.Finding {
 	if f.Error != "" {
 		f.Detail = "The error:"
 	}
+	if found.Command != nil && found.Command.Name == "redrive" { // the jobs are not being retried
+		r.status = "failed"
+	}
 	if r.status != "" {
 		f.Command = &diagnosis.Command{Name: "jobs", Args: []string{q.Name}, Flag: "--status", Value: r.status}
+	}
+	if !strings.HasSuffix(f.Advice, ":") { // the advice introduces no command
+		f.Command = nil
 	}
 
 	isSlow := f.Cause == diagnosis.Backlog || f.Cause == diagnosis.FallingBehind
