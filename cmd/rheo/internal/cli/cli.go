@@ -150,7 +150,7 @@ func (a *app) newRootCommand() *cobra.Command {
 			a.addWatch(a.newPendingCommand()), a.newRetryNowCommand(), a.newGiveUpCommand(),
 			a.addWatch(a.newDeadLettersCommand()), a.newRedriveCommand(), a.newDiscardCommand(),
 		}},
-		{"Jobs:", []*cobra.Command{a.newJobsCommand()}},
+		{"Jobs:", []*cobra.Command{a.newQueuesCommand(), a.newJobsCommand()}},
 		{"The store:", []*cobra.Command{
 			a.newDashboardCommand(), a.newDoctorCommand(), a.newProveCommand(),
 			a.newMigrateCommand(), a.newBenchCommand(), a.newDemoCommand(),

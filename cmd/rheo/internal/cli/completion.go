@@ -26,15 +26,17 @@ func (a *app) completeArgument(cmd *cobra.Command, args []string, _ string) ([]s
 		return nil, cobra.ShellCompDirectiveDefault
 	case "POSITION":
 		return []string{"beginning", "end"}, noFiles
-	case "STREAM", "GROUP":
+	case "STREAM", "QUEUE", "GROUP":
 	default:
 		return nil, noFiles
 	}
 	return a.completeFromStore(cmd, func(ctx context.Context, c *connection) (names []string) {
-		if wanted == "STREAM" {
+		if wanted != "GROUP" {
 			streams, _ := c.Streams(ctx)
 			for i := range streams {
-				names = append(names, streams[i].Name)
+				if s := &streams[i]; wanted == "STREAM" || len(s.JobTables) > 0 && queueOf(s) == s.Name {
+					names = append(names, s.Name)
+				}
 			}
 			return names
 		}

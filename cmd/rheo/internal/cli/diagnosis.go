@@ -32,11 +32,11 @@ type diagnosedGroup struct {
 	rheo.GroupInfo
 	Diagnosis diagnosis.Report `json:"diagnosis"`
 
-	countedAt time.Time
+	state *diagnosis.State
 }
 
 func newDiagnosedGroup(s *diagnosis.State) diagnosedGroup {
-	return diagnosedGroup{GroupInfo: s.Group, Diagnosis: diagnosis.Diagnose(s), countedAt: s.Now}
+	return diagnosedGroup{GroupInfo: s.Group, Diagnosis: diagnosis.Diagnose(s), state: s}
 }
 
 // formatAge returns an event's age at the time when the group was counted, so that a slow command doesn't inflate it.
@@ -44,7 +44,7 @@ func (g *diagnosedGroup) formatAge(t time.Time) string {
 	if t.IsZero() {
 		return "-"
 	}
-	return formatDuration(g.countedAt.Sub(t))
+	return formatDuration(g.state.Now.Sub(t))
 }
 
 // addSample adds --sample to a command that calls [app.diagnoseGroups].
@@ -193,11 +193,15 @@ func (a *app) formatAdvised(c *diagnosis.Command) string {
 }
 
 func (a *app) formatGroupFinding(f *groupFinding) string {
-	label := string(f.Severity)
-	if f.Severity == diagnosis.Critical {
+	return a.formatFinding(formatSeverity(f.Severity), a.convertFinding(f))
+}
+
+func formatSeverity(severity diagnosis.Severity) string {
+	label := string(severity)
+	if severity == diagnosis.Critical {
 		label = strings.ToUpper(label)
 	}
-	return a.formatFinding(fmt.Sprintf("%-8s  ", label), a.convertFinding(f))
+	return fmt.Sprintf("%-8s  ", label)
 }
 
 func (a *app) printFindings(findings []groupFinding) error {

@@ -206,7 +206,7 @@ func (tour *commandTour) visit(path string) {
 	}
 	for _, command := range findCommands(page) {
 		switch check := tour.findCheck(command); {
-		case check != nil:
+		case check != nil && path != "": // the overview has no list to compare with
 			check(tour, page, command)
 		case wholeGroupRetry.MatchString(command) || path == "":
 			tour.runCommand(command)
