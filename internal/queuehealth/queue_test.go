@@ -7,10 +7,14 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/goleak"
+
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
 	"github.com/rheo-go/rheo/jobs"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var now = time.Date(2026, 5, 17, 9, 30, 0, 0, time.UTC)
 

@@ -55,7 +55,7 @@ func (a *app) newQueuesCommand() *cobra.Command {
 func (a *app) judgeQueues(ctx context.Context, client *rheo.Client, names []string) ([]queuehealth.Queue, error) {
 	var infos []jobs.QueueInfo
 	groups, err := a.diagnoseGroups(ctx, client, func() (_ []rheo.GroupInfo, err error) {
-		infos, err = describeQueues(ctx, client, names, "")
+		infos, err = a.describeQueues(ctx, client, names, "")
 		return queuehealth.ListGroups(infos), err
 	})
 	if err != nil {
@@ -162,7 +162,7 @@ func (a *app) newQueuesResumeCommand() *cobra.Command {
 
 func (a *app) changeQueuePause(ctx context.Context, args []string, group string, change func(*rheo.Group) error) error {
 	return a.withStore(ctx, func(c *connection) error {
-		before, err := describeQueues(ctx, c.Client, args, group)
+		before, err := a.describeQueues(ctx, c.Client, args, group)
 		if err != nil {
 			return err
 		}
@@ -171,7 +171,7 @@ func (a *app) changeQueuePause(ctx context.Context, args []string, group string,
 				return err
 			}
 		}
-		after, err := describeQueues(ctx, c.Client, args, group)
+		after, err := a.describeQueues(ctx, c.Client, args, group)
 		for i := range after {
 			q := &after[i]
 			state := "is not paused"
@@ -186,17 +186,19 @@ func (a *app) changeQueuePause(ctx context.Context, args []string, group string,
 }
 
 // describeQueues describes the queue that args names, or else all. The group is optional.
-func describeQueues(ctx context.Context, client *rheo.Client, args []string, group string) ([]jobs.QueueInfo, error) {
+func (a *app) describeQueues(ctx context.Context, client *rheo.Client, args []string, group string) ([]jobs.QueueInfo, error) {
 	infos, err := jobs.NewAdmin(client).Queues(ctx, args...)
-	if err != nil || len(args) == 0 {
+	if len(args) == 0 || err != nil && !errors.Is(err, rheo.ErrNotFound) {
 		return infos, err
 	}
 	infos = slices.DeleteFunc(infos, func(q jobs.QueueInfo) bool { return group != "" && q.Priorities[0].Group.Name != group })
 	switch {
-	case len(infos) == 0 && group != "":
-		return nil, fmt.Errorf("%w: the queue %q has no group %q", rheo.ErrNotFound, args[0], group)
-	case len(infos) == 0:
-		return nil, fmt.Errorf("%w: there is no queue %q", rheo.ErrNotFound, args[0])
+	case len(infos) == 0: // not ErrNotFound, whose explanation would advise creating a stream
+		name := args[0]
+		if group != "" {
+			name += " (" + group + ")"
+		}
+		return nil, withAdvice(fmt.Errorf("there is no queue %q", name), "To list the queues:\n  %s", a.formatCommand("queues"))
 	case infos[0].Name != args[0]:
 		return nil, usagef("%q is only one priority; name its queue, %q", args[0], infos[0].Name)
 	}
