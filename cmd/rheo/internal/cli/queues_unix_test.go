@@ -20,6 +20,7 @@ func TestQueues(t *testing.T) {
 	q.insertEvent(newMail("bob", jobs.Low), 0)
 	q.insertEvent(newMail("cy", jobs.Low), time.Hour)
 	value(q.table.Cancel(t.Context(), q.insertEvent(newMail("dee", jobs.Low), 0)))(t)
+	value(q.table.Cancel(t.Context(), q.insertEvent(newMail("eve", jobs.Normal), 10*time.Millisecond)))(t) // stays scheduled when due
 	expect := func(output string, patterns ...string) {
 		t.Helper()
 		for _, pattern := range patterns {
