@@ -344,6 +344,9 @@ const (
 	// Wake is like RetryNow, but applies only to events deferred by a circuit breaker; see [Settlement].Held.
 	// Support is optional; see [Capabilities].WakesHeld.
 	Wake RepairAction = "wake"
+	// EndDelay is like RetryNow, but also applies to events that were released with a delay. Only the stores that can
+	// keep jobs need to support it.
+	EndDelay RepairAction = "end_delay"
 	// GiveUp moves events that are waiting for a consumer or a retry to the dead-letter queue.
 	GiveUp RepairAction = "give_up"
 )

@@ -41,6 +41,8 @@ func Repair(l *ledger.Ledger, action store.RepairAction, ranges []store.Range, l
 		return Repaired{Count: countSequences(ranges), Removed: ranges}, nil
 	case store.RetryNow:
 		return Repaired{Count: l.RetryNow(LedgerRanges(ranges))}, nil
+	case store.EndDelay:
+		return Repaired{Count: l.EndDelay(LedgerRanges(ranges))}, nil
 	case store.Wake:
 		return Repaired{Count: l.Wake(LedgerRanges(ranges))}, nil
 	case store.GiveUp:

@@ -20,11 +20,16 @@ const ReasonGivenUp = "given up by hand"
 
 // RetryNow makes the events in the ranges due immediately if they are waiting for a retry or were deferred by a
 // circuit breaker, and returns the number affected. The ranges must be ascending and disjoint.
-func (l *Ledger) RetryNow(ranges []Range) (n int64) {
+func (l *Ledger) RetryNow(ranges []Range) int64 { return l.endWaits(ranges, false) }
+
+// EndDelay is like [Ledger.RetryNow], but also applies to events that were released with a delay and have never failed.
+func (l *Ledger) EndDelay(ranges []Range) int64 { return l.endWaits(ranges, true) }
+
+func (l *Ledger) endWaits(ranges []Range, includesReleased bool) (n int64) {
 	l.editRuns(ranges, Available, func(run Run) (changed Run, isOpen bool) {
 		isAlreadyDue := run.At == dueAtOnce || run.At == dueAsRetry || run.isWoken()
-		waitsForRetry := run.Attempt > 0 && !isAlreadyDue
-		if waitsForRetry || run.isHeld() {
+		isDelayed := (run.Attempt > 0 || includesReleased) && !isAlreadyDue
+		if isDelayed || run.isHeld() {
 			n += run.len()
 			run.endWait()
 		}

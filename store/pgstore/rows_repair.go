@@ -26,7 +26,7 @@ import (
 // resumes keys that a limit has postponed.
 
 var repairActions = []store.RepairAction{
-	store.Replay, store.Redrive, store.Discard, store.RetryNow, store.Wake, store.GiveUp, store.GiveUpInFlight, store.OpenKeys,
+	store.Replay, store.Redrive, store.Discard, store.RetryNow, store.Wake, store.EndDelay, store.GiveUp, store.GiveUpInFlight, store.OpenKeys,
 }
 
 type repairStep struct {
@@ -105,6 +105,11 @@ func (g *group) queueRepair(batch *pgx.Batch, action store.RepairAction, partiti
 	now := g.clock.NowParameter()
 	if action == store.OpenKeys && len(ranges) > 0 {
 		return batch.Queue(g.sql("rows/open_keys"), g.id, partition, now, keys, ranges[0].From)
+	}
+	if action == store.EndDelay {
+		batch.Queue(g.sql("rows/end_delay_begin"))
+		batch.Queue(g.sql("rows/lock_cursor"), g.id, partition)
+		return batch.Queue(g.sql("rows/end_delay"), g.stream.id, g.id, partition, now, formatRanges(ranges))
 	}
 	return batch.Queue(g.sql("rows/repair"), g.stream.id, g.id, partition, now, string(action), formatRanges(ranges), keys)
 }
