@@ -338,7 +338,7 @@ func (g *Group) readLimitsOf(ctx context.Context, info *GroupInfo, events []*Tra
 // keep: its progress, pending events, dead letters, filter and store.History.
 //
 // They do no I/O, so a rule that needs a new fact must have it read first. A new State needs a description, and a new
-// reason for waiting must also be added to waitObstacle in group_wait.go.
+// reason for waiting must also be added to waitObstacle in group_wait.go and to chooseJobObstacle in jobs_wait.go.
 
 // eventFacts is everything that a group has stored about one event.
 type eventFacts struct {
@@ -415,19 +415,12 @@ func mayPrecedeStart(info *GroupInfo, e *Event) bool {
 // explainWait explains why an unfinished event is not in flight, other than its own retry delay. If several reasons
 // apply, it picks the one likely to last longest.
 func explainWait(info *GroupInfo, limits []Limit, e *Event, s *EventState) string {
-	var limit Limit
-	for _, l := range limits {
-		if (l.Key == "" || l.Key == e.Key) && (limit.Kind == "" || l.Kind != LimitRate) {
-			limit = l
-		}
-	}
+	limit := chooseLimit(limits, e)
 	subject := "its key"
 	if limit.Key == "" {
 		subject = "the group"
 	}
-	hold := slices.IndexFunc(info.Holds, func(h Hold) bool {
-		return h.Kind == HoldEverything || h.Kind == HoldKey && h.Key == e.Key || h.Kind == HoldType && h.Type == e.Type
-	})
+	hold := findHold(info, e)
 	p := &info.Partitions[e.Partition]
 	switch {
 	case info.Paused != "":
@@ -442,8 +435,8 @@ func explainWait(info *GroupInfo, limits []Limit, e *Event, s *EventState) strin
 		return "the rate limit of " + subject + " is used up"
 	case s.State == StateFailed:
 		return ""
-	case hold >= 0:
-		return "a circuit breaker is open, because such events " + explainHold(&info.Holds[hold])
+	case hold != nil:
+		return "a circuit breaker is open, because such events " + explainHold(hold)
 	case s.State == StateNotReached:
 		return p.Blocked
 	case !s.Until.IsZero():
@@ -452,16 +445,43 @@ func explainWait(info *GroupInfo, limits []Limit, e *Event, s *EventState) strin
 	return explainTurn(info, p, e)
 }
 
+// chooseLimit returns the limit that matters most for the event, or zero.
+func chooseLimit(limits []Limit, e *Event) (limit Limit) {
+	for _, l := range limits {
+		if (l.Key == "" || l.Key == e.Key) && (limit.Kind == "" || l.Kind != LimitRate) {
+			limit = l
+		}
+	}
+	return limit
+}
+
+// findHold returns an open circuit breaker that covers the event, or nil.
+func findHold(info *GroupInfo, e *Event) *Hold {
+	for i, h := range info.Holds {
+		if h.Kind == HoldEverything || h.Kind == HoldKey && h.Key == e.Key || h.Kind == HoldType && h.Type == e.Type {
+			return &info.Holds[i]
+		}
+	}
+	return nil
+}
+
+// judgeTurn reports whether a due event may be behind an earlier one, and whether that is certain if the group has reached it.
+func judgeTurn(info *GroupInfo, p *PartitionInfo, e *Event) (mayBeBehind, isBehind bool) {
+	takesTurns := info.Config.Ordering == OrderingPartition || e.Key != "" && (info.Config.Ordering == OrderingKey || info.Config.MaxPerKey > 0)
+	mayBeBehind = takesTurns && (p.Estimated || p.WaitingForKey > 0)
+	return mayBeBehind, mayBeBehind && !p.Estimated && p.Ready == 0
+}
+
 func explainTurn(info *GroupInfo, p *PartitionInfo, e *Event) string {
 	behind := "it is behind an earlier event of its key"
 	if info.Config.Ordering == OrderingPartition {
 		behind = "it is behind an earlier event of its partition"
 	}
-	mayBeBehind := info.Config.Ordering == OrderingPartition || e.Key != "" && (info.Config.Ordering == OrderingKey || info.Config.MaxPerKey > 0)
+	mayBeBehind, isBehind := judgeTurn(info, p, e)
 	switch {
-	case !mayBeBehind || !p.Estimated && p.WaitingForKey == 0:
+	case !mayBeBehind:
 		return "it needs a free consumer"
-	case !p.Estimated && p.Ready == 0:
+	case isBehind:
 		return behind
 	}
 	return behind + ", or needs a free consumer"

@@ -8,15 +8,26 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/internal/match"
 	"github.com/rheo-go/rheo/store"
 )
 
 // Package jobs calls these functions through internal_hooks.go. They answer its questions about many events at once, for which
 // the public API would need several calls per event.
 
-// findJobEvents returns the event of each row that is still in the stream, by its ID. A scheduled event has the sequence
-// number 0 and may lack its content, and one that is about to get its number has -1.
+// findJobEvents is like locateJobEvents, without the due times.
 func (s *Stream) findJobEvents(ctx context.Context, partitions int, rows []*jobtable.Row) (map[*jobtable.Row]*Event, error) {
+	located, err := s.locateJobEvents(ctx, partitions, rows)
+	events := make(map[*jobtable.Row]*Event, len(located))
+	for r, e := range located {
+		events[r] = &e.Event
+	}
+	return events, err
+}
+
+// locateJobEvents returns the event of each row that is still in the stream, by its ID. A scheduled event has the sequence
+// number 0 and may lack its content, and one that is about to get its number has -1. Only the former has At and Version.
+func (s *Stream) locateJobEvents(ctx context.Context, partitions int, rows []*jobtable.Row) (map[*jobtable.Row]*ScheduledEvent, error) {
 	byID := make(map[string]*jobtable.Row)
 	var wanted []eventID
 	for _, r := range rows {
@@ -25,8 +36,8 @@ func (s *Stream) findJobEvents(ctx context.Context, partitions int, rows []*jobt
 			wanted = append(wanted, eventID{partitionOf(cmp.Or(r.Key, id), partitions), id})
 		}
 	}
-	found := make(map[*jobtable.Row]*Event)
-	note := func(e Event) {
+	found := make(map[*jobtable.Row]*ScheduledEvent)
+	note := func(e ScheduledEvent) {
 		r := byID[e.ID]
 		if r != nil && (e.Key == r.Key || e.Payload == nil) {
 			found[r] = &e
@@ -38,7 +49,7 @@ func (s *Stream) findJobEvents(ctx context.Context, partitions int, rows []*jobt
 			return nil, err
 		}
 		for _, e := range events {
-			note(e)
+			note(ScheduledEvent{Event: e})
 		}
 	}
 
@@ -58,8 +69,8 @@ func (s *Stream) findJobEvents(ctx context.Context, partitions int, rows []*jobt
 	if err != nil {
 		return nil, err
 	}
-	for _, id := range scheduled {
-		note(Event{ID: id})
+	for _, at := range scheduled {
+		note(ScheduledEvent{Event: Event{ID: at.ID}, At: time.UnixMicro(at.Due).UTC(), Version: at.Version})
 	}
 	// An event with a name of its own is due at its job's time, unless it has been scheduled again.
 	byRunAt := func(a, b *jobtable.Row) int { return cmp.Compare(a.RunAt, b.RunAt) }
@@ -74,7 +85,7 @@ func (s *Stream) findJobEvents(ctx context.Context, partitions int, rows []*jobt
 			return nil, err
 		}
 		for _, e := range slices.Concat(pages...) {
-			note(e.Event)
+			note(e)
 		}
 		for some := range slices.Chunk(listMissing(), idsPerCall) { // last, because the events may have just become due
 			events, err := Collect(s.query(ctx, Filter{IDs: some}, QueryOptions{}))
@@ -82,7 +93,7 @@ func (s *Stream) findJobEvents(ctx context.Context, partitions int, rows []*jobt
 				return nil, err
 			}
 			for _, e := range events {
-				note(e)
+				note(ScheduledEvent{Event: e})
 			}
 		}
 	}
@@ -97,7 +108,7 @@ func (g *Group) placeJobs(ctx context.Context, rows []*jobtable.Row) (fates []jo
 		return nil, nil, err
 	}
 	undelivered := slices.DeleteFunc(slices.Clone(rows), func(r *jobtable.Row) bool { return r.Sequence > 0 || r.IsErased })
-	events, err := g.stream.findJobEvents(ctx, partitions, undelivered)
+	events, err := g.stream.locateJobEvents(ctx, partitions, undelivered)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -113,7 +124,7 @@ func (g *Group) placeJobs(ctx context.Context, rows []*jobtable.Row) (fates []jo
 		case e == nil:
 			f.Kind = jobtable.Gone
 		case e.Sequence == 0:
-			f.Kind = jobtable.Scheduled
+			*f = jobtable.Fate{Kind: jobtable.Scheduled, Until: e.At, Version: e.Version, IsPeriodic: jobtable.IsRepeated((*match.Event)(&e.Event))}
 		case e.Sequence < 0:
 			f.Kind = jobtable.Due
 		case e.Payload == nil:
@@ -197,8 +208,11 @@ func (g *Group) findFates(ctx context.Context, rows []*jobtable.Row) ([]jobtable
 			f.Kind = jobtable.Gone
 		case pending.Consumer != "":
 			f.Kind = jobtable.InFlight
+			f.Consumer = pending.Consumer
+			f.Until = pending.Until
 		case !pending.Until.IsZero():
 			f.Kind = jobtable.Delayed
+			f.Until = pending.Until
 		default:
 			f.Kind = jobtable.Due
 		}

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"iter"
@@ -40,6 +41,8 @@ type Record struct {
 	BatchID string
 	// Batch counts the members of a last job that is waiting or has no event. Only [Admin.Get] sets it.
 	Batch *Batch
+	// Wait says why an unfinished job isn't running. Only [Admin.Get] sets it, and leaves it nil if it can't find out.
+	Wait *Wait
 }
 
 // Attempt is one try at a job. It includes all of its steps and snoozes, but a run that a deploy or a crash has
@@ -54,6 +57,8 @@ type Attempt struct {
 	Process string
 	// Error is cut to 8 KiB.
 	Error string
+	// IsRerun is true for the first attempt after the job had finished and was made to run again.
+	IsRerun bool
 }
 
 func newRecord(r *jobtable.Row, stream *jobtable.Stream) Record {
@@ -67,10 +72,13 @@ func newRecord(r *jobtable.Row, stream *jobtable.Stream) Record {
 	} else {
 		record.BatchID = r.BatchID
 	}
+	var previous jobtable.Attempt
 	for _, a := range r.Attempts() {
 		record.Attempts = append(record.Attempts, Attempt{
 			Number: a.Number, StartedAt: time.UnixMicro(a.StartedAt).UTC(), Duration: a.Duration, Process: a.Process, Error: a.Error,
+			IsRerun: previous.IsLast || a.Number < previous.Number,
 		})
+		previous = a
 	}
 	return record
 }
@@ -91,31 +99,36 @@ func (a *Admin) get(ctx context.Context, id string) (Record, error) {
 	if err != nil {
 		return Record{}, err
 	}
-	s.keepOwnersOf(id)
 	s.search.Detail = jobtable.Whole
-	var found *jobtable.Row
-	for rows, err := range s.search.Pages(ctx) {
-		if err != nil {
-			return Record{}, err
-		}
-		for _, r := range rows {
-			if found == nil || r.ID == id {
-				found = r
-			}
-		}
-	}
-	if found != nil {
-		return a.addMembers(ctx, s.newRecord(found), found)
-	}
-	_, at := jobtable.ParseOccurrence(id) // any other ID takes a search of all scheduled events
-	rowless, err := s.listRowless(ctx, &jobtable.DueTimes{From: at, To: at})
+	r, _, err := s.findJob(ctx, id)
 	if err != nil {
 		return Record{}, err
 	}
-	if len(rowless) > 0 {
-		return s.newRecord(rowless[0]), nil
+	record := s.newRecord(r)
+	record.Wait = s.findWait(ctx, r)
+	return a.addMembers(ctx, record, r)
+}
+
+// findJob returns the job of a selection by one ID. If it has no row, the result is one that isn't stored.
+func (s *selection) findJob(ctx context.Context, id string) (found *jobtable.Row, hasRow bool, err error) {
+	s.keepOwnersOf(id)
+	for r, err := range s.listRows(ctx) {
+		if err != nil {
+			return nil, false, err
+		}
+		if found == nil || r.ID == id {
+			found = r
+		}
 	}
-	return Record{}, newNotFoundError(id)
+	if found != nil {
+		return found, true, nil
+	}
+	_, at := jobtable.ParseOccurrence(id) // any other ID takes a search of all scheduled events
+	rowless, err := s.listRowless(ctx, &jobtable.DueTimes{From: at, To: at})
+	if err != nil || len(rowless) == 0 {
+		return nil, false, cmp.Or(err, newNotFoundError(id))
+	}
+	return rowless[0], false, nil
 }
 
 func (a *Admin) addMembers(ctx context.Context, record Record, r *jobtable.Row) (Record, error) {

@@ -76,7 +76,7 @@ func (t *Table[X]) Get(ctx context.Context, id string) (Job, error) {
 }
 
 func newNotFoundError(id string) error {
-	return fmt.Errorf("%w: no job has the ID %.300q: %w", rheo.ErrNotFound, id, sql.ErrNoRows)
+	return fmt.Errorf("%w: no job has the ID %.300q%.0w", rheo.ErrNotFound, id, sql.ErrNoRows) // wraps the latter without its text
 }
 
 // findRow returns nil if no row has the ID, and ErrNotFound if only another queue's has. A row that no stream has claimed

@@ -22,14 +22,21 @@ type Plan struct {
 	isRetry bool
 	rows    []*jobtable.Row
 	rowless []*jobtable.Row
+
+	// These are set for a retry. postponed has those of the rows that are waiting for a time.
+	selection *selection
+	postponed map[*jobtable.Row]*postponement
 }
 
 // Outcome says what [Plan.Apply] has done.
 type Outcome struct {
-	// Changed is the number of jobs that were cancelled or will run again.
+	// Changed is the number of jobs that were cancelled, will run again, or have become due.
 	Changed int
 	// Skipped counts the others by the reason, such as "they had finished in the meantime".
 	Skipped map[string]int
+	// Obstacles says what still holds back the jobs that have become due, such as "no worker is running". If there are
+	// many, it goes by a few of each priority.
+	Obstacles []string
 }
 
 func (o *Outcome) skip(reason string, count int) {
@@ -61,6 +68,9 @@ func (a *Admin) PlanCancel(ctx context.Context, filter Filter) (plan *Plan, err 
 // A job keeps its ID, its RunAt and its attempts, and loses its result. One whose RunAt is still ahead waits for it. If
 // retention has removed a job's event, the event is appended again, so the stream's other groups get it again too. The last job
 // of a batch waits for any unfinished members, including those that the plan retries.
+//
+// If the filter's Statuses name [Queued] or [Retrying], the plan also takes the jobs with that status that are waiting for a
+// time, even if they have no row yet, and makes them due as [Table.RunNow] does.
 func (a *Admin) PlanRetry(ctx context.Context, filter Filter) (plan *Plan, err error) {
 	s, err := a.selectForChange(ctx, &filter)
 	if err == nil {
@@ -140,18 +150,45 @@ func splitRows(rows []*jobtable.Row, isChosen func(*jobtable.Row) bool) (chosen,
 	return chosen, others
 }
 
+func (s *selection) newRetryPlan() *Plan {
+	return &Plan{ByStatus: make(map[Status]int), client: s.client, isRetry: true, selection: s, postponed: make(map[*jobtable.Row]*postponement)}
+}
+
 func (s *selection) planRetry(ctx context.Context) (*Plan, error) {
-	p := &Plan{ByStatus: make(map[Status]int), client: s.client, isRetry: true}
-	if !s.keepStatuses(jobtable.FinishedStatuses) {
+	p := s.newRetryPlan()
+	statuses := jobtable.FinishedStatuses
+	if len(s.search.Statuses) > 0 {
+		statuses = slices.Concat(statuses, postponedStatuses)
+	}
+	if !s.keepStatuses(statuses) {
 		return p, nil
 	}
+	var unfinished []*jobtable.Row
+	unseenIDs := slices.Clone(s.filter.IDs)
 	for r, err := range s.listRows(ctx) {
 		if err != nil {
 			return nil, err
 		}
+		unseenIDs = slices.DeleteFunc(unseenIDs, func(id string) bool { return id == r.ID })
 		hasChanged := !s.filter.AsOf.IsZero() && r.UpdatedAt > s.filter.AsOf.UnixMicro()
-		if !r.IsErased && !hasChanged {
+		switch {
+		case r.IsErased, hasChanged:
+		case r.IsFinished():
 			p.addRow(r)
+		default:
+			unfinished = append(unfinished, r)
+		}
+	}
+	if err := p.addPostponed(ctx, unfinished, true); err != nil {
+		return nil, err
+	}
+	if slices.Contains(s.search.Statuses, jobtable.Queued) && (len(s.filter.IDs) == 0 || len(unseenIDs) > 0) {
+		rowless, err := s.listRowless(ctx, new(jobtable.DueTimes))
+		if err == nil {
+			err = p.addPostponed(ctx, rowless, false)
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
 	p.rows = slices.Concat(splitRows(p.rows, (*jobtable.Row).IsMember)) // or a last job would start before its members have been retried

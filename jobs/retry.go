@@ -20,6 +20,10 @@ const (
 )
 
 func (p *Plan) retryRows(ctx context.Context, planned []*jobtable.Row, outcome *Outcome) error {
+	planned, postponed := splitRows(planned, (*jobtable.Row).IsFinished)
+	if err := p.runPostponed(ctx, postponed, outcome); err != nil || len(planned) == 0 {
+		return err
+	}
 	rows, err := jobtable.Reread(ctx, planned, jobtable.State)
 	if err != nil {
 		return err

@@ -24,6 +24,8 @@ type Attempt struct {
 	// IsPaused is true if the handler has snoozed or finished a step. The next run then continues this entry, so that
 	// a job with many steps doesn't push out its errors.
 	IsPaused bool `json:"paused,omitempty"`
+	// IsLast is true if the job had finished after this attempt, and was then made to run again.
+	IsLast bool `json:"last,omitempty"`
 }
 
 // Attempts returns the job's latest attempts, oldest first.

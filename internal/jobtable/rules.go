@@ -174,7 +174,10 @@ func (r *Row) Requeue() bool {
 		r.Status = Waiting
 	}
 	r.Attempt = 0
-	r.editLastAttempt(func(a *Attempt) { a.IsPaused = false })
+	r.editLastAttempt(func(a *Attempt) {
+		a.IsPaused = false
+		a.IsLast = true
+	})
 	return true
 }
 
@@ -228,6 +231,11 @@ type Fate struct {
 	Sequence  int64  // 0 if the event is scheduled or gone
 	Reason    string // for Dead and Skipped
 	IsInLog   bool   // for Handled and Skipped
+
+	Until      time.Time // when a Scheduled or Delayed event is due, or the lease on one InFlight expires
+	Consumer   string    // for InFlight
+	Version    string    // for Scheduled
+	IsPeriodic bool      // for Scheduled
 }
 
 // FateKind is a stage of an event. From Dead on, the event will not be delivered again.

@@ -68,9 +68,15 @@ func SwapSettings(ctx context.Context, conn Conn, row *StreamRow, settings strin
 // DueTimes selects the scheduled events that are due from From to To. The zero value selects all.
 type DueTimes struct{ From, To time.Time }
 
-// FindScheduled returns the IDs of those of the rows' events that are scheduled under their ID, as a delayed job's is.
+// ScheduledAt says where an event is among the scheduled ones.
+type ScheduledAt struct {
+	ID, Version string
+	Due         int64 // in microseconds since 1970
+}
+
+// FindScheduled returns those of the rows' events that are scheduled under their ID, as a delayed job's is.
 // The store's own methods can find a scheduled event only by its time, which any number of jobs may share.
-func FindScheduled(ctx context.Context, conn Conn, rows []*Row) (ids []string, err error) {
+func FindScheduled(ctx context.Context, conn Conn, rows []*Row) (all []ScheduledAt, err error) {
 	const rowsPerStatement = 50
 	t := openStreams(conn)
 	for some := range slices.Chunk(rows, rowsPerStatement) {
@@ -78,11 +84,12 @@ func FindScheduled(ctx context.Context, conn Conn, rows []*Row) (ids []string, e
 		for i, r := range some {
 			queries[i] = t.newStatement("find_scheduled", r.Stream, Private(r.Key), r.ListEventIDs()[0])
 		}
-		var found []string
-		if err := conn.Run(ctx, Reading, readInto(t.unite(queries), &found, scanValue[string])); err != nil {
+		var found []ScheduledAt
+		scan := func(rows Rows, at *ScheduledAt) error { return rows.Scan(&at.ID, &at.Version, &at.Due) }
+		if err := conn.Run(ctx, Reading, readInto(t.unite(queries), &found, scan)); err != nil {
 			return nil, err
 		}
-		ids = append(ids, found...)
+		all = append(all, found...)
 	}
-	return ids, nil
+	return all, nil
 }

@@ -44,10 +44,15 @@ SELECT id FROM {table} {use PRIMARY} WHERE {:is_decided} ORDER BY id DESC LIMIT 
 SELECT {:state} FROM {table} {use PRIMARY} WHERE {:is_decided} ORDER BY run_at DESC LIMIT 1
 
 -- name: find_scheduled
-SELECT id FROM {scheduled} WHERE stream_id = (SELECT id FROM {streams} WHERE name = $1) AND key = $2 AND name = $3
+SELECT id, version, due FROM {scheduled} WHERE stream_id = (SELECT id FROM {streams} WHERE name = $1) AND key = $2 AND name = $3
+
+-- name: find_scheduled_postgres
+SELECT id, version, (extract(epoch FROM due) * 1000000)::bigint FROM {scheduled}
+WHERE stream_id = (SELECT id FROM {streams} WHERE name = $1) AND key = $2 AND name = $3 AND due > '-infinity'
 
 -- name: find_scheduled_mysql
-SELECT id FROM {scheduled} {use PRIMARY} WHERE stream_id = (SELECT id FROM {streams} WHERE name = $1) AND event_key = $2 AND name = $3
+SELECT id, version, due FROM {scheduled} {use PRIMARY}
+WHERE stream_id = (SELECT id FROM {streams} WHERE name = $1) AND event_key = $2 AND name = $3
 
 -- name: in_period
 -- The jobs that are due from $3 on, and come before the cursor ($4, $5).
