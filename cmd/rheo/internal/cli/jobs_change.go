@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo"
+	"github.com/rheo-go/rheo/internal/jobtable"
+	"github.com/rheo-go/rheo/internal/wording"
 	"github.com/rheo-go/rheo/jobs"
 )
 
@@ -28,8 +30,14 @@ why and exits with 1.
 
 const jobsRetryHelp = `Runs finished jobs again, starting with attempt 1. Without --status, that
 includes the jobs that have succeeded or were cancelled. An erased job cannot
-run again, and a job that is not due yet waits for its time. If retention has
-removed a job's event, it is appended again, so other groups get it again too.
+run again, and a cancelled job that is not due yet waits for its time. If
+retention has removed a job's event, it is appended again, so other groups get
+it again too.
+
+It also ends the wait of a job that is delayed, snoozed, deferred by the circuit
+breaker or waiting for its next attempt, if you name it or ask for it with
+--status queued or --status retrying. Such a job keeps its attempts. The next
+run of a periodic job keeps to its schedule.
 
 A job that was cancelled while it was waiting for a batch waits for it again.
 Retrying a member does not repeat a job that has already run after its batch.
@@ -59,14 +67,16 @@ type jobAction struct {
 }
 
 func (a *app) newJobsRetryCommand() *cobra.Command {
-	cmd := a.newJobChangeCommand("Run finished jobs again", &jobAction{
+	cmd := a.newJobChangeCommand("Run finished jobs again, or waiting ones now", &jobAction{
 		name: "retry", plan: (*jobs.Admin).PlanRetry, targets: "finished", since: "changed",
 		warning: "this runs %s again", result: "queued %s to run again", field: "retried",
 		whyNot: func(r *jobs.Record) string {
 			switch {
 			case r.IsErased:
 				return "it was erased"
-			case isUnfinished(r.Status):
+			case r.Wait != nil && !r.Wait.CanRunNow:
+				return "it is still " + string(r.Status) + ". " + strings.TrimSuffix(wording.JoinLines(r.Wait.Text), ".")
+			case r.Wait == nil && isUnfinished(r.Status):
 				return "it is still " + string(r.Status)
 			}
 			return ""
@@ -74,7 +84,8 @@ func (a *app) newJobsRetryCommand() *cobra.Command {
 	})
 	cmd.Long = jobsRetryHelp
 	cmd.Example = `  rheo jobs retry exports/0631f2a9c4d7eK3TQ7ZB2MX5RA
-  rheo jobs retry exports --status failed --since 1d`
+  rheo jobs retry exports --status failed --since 1d
+  rheo jobs retry exports --status retrying`
 	return cmd
 }
 
@@ -150,13 +161,22 @@ func (j *jobChange) run(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
+	filter := j.filter
+	if len(named) > 0 && len(filter.Statuses) == 0 { // a retry takes a waiting job only if it is asked for its status
+		filter.Statuses = jobStatuses
+	}
 	searching, bar := j.app.showSearch(ctx, "looking for jobs")
-	plan, err := j.plan(j.admin, searching, j.filter)
+	plan, err := j.plan(j.admin, searching, filter)
 	bar.hide()
 	if err != nil {
 		return err
 	}
-	j.noteCancelledBatch(ctx, plan, named)
+	if j.name == "retry" {
+		j.wordRetry(plan)
+		j.notePeriodic(ctx, named)
+	} else {
+		j.noteCancelledBatch(ctx, plan, named)
+	}
 	isOneJob := len(j.filter.IDs) == 1 && plan.Count == 1
 	switch {
 	case plan.Count == 0 && len(named) > 0:
@@ -170,6 +190,43 @@ func (j *jobChange) run(ctx context.Context, args []string) error {
 		}
 	}
 	return j.applyPlan(ctx, plan, j.explainNamed(named, false))
+}
+
+func countPostponed(plan *jobs.Plan) int {
+	return plan.ByStatus[jobs.Queued] + plan.ByStatus[jobs.Retrying]
+}
+
+// wordRetry adapts the texts of a retry if it concerns jobs that are waiting for a time.
+func (j *jobChange) wordRetry(plan *jobs.Plan) {
+	if slices.Contains(j.filter.Statuses, jobs.Queued) || slices.Contains(j.filter.Statuses, jobs.Retrying) {
+		j.targets = "finished or postponed"
+	}
+	switch postponed := countPostponed(plan); postponed {
+	case 0:
+	case plan.Count:
+		j.targets = "postponed"
+		j.warning = "this makes %s due now"
+		j.result = "made %s due now"
+	default:
+		j.targets = "finished or postponed"
+		j.warning = "this retries %s: the finished ones run again, and the others become due now"
+		j.result = "retried %s"
+	}
+}
+
+func (j *jobChange) notePeriodic(ctx context.Context, named []jobs.Record) {
+	for i := range named {
+		r := &named[i]
+		if r.Wait == nil || r.Wait.Cause != jobs.WaitPeriodic {
+			continue
+		}
+		series, _ := jobtable.ParseOccurrence(r.EventID)
+		flags := []string{"--run", quoteWord(strings.TrimSuffix(series, "/"))}
+		if r.Key != "" {
+			flags = append(flags, "--key", quoteWord(r.Key))
+		}
+		j.app.suggest("to add a run by hand", "jobs periodic", []string{findQueueOf(ctx, j.conn.Stream(r.Stream))}, flags...)
+	}
 }
 
 // describeScope names the streams in which the plan has looked for jobs. streams has those of the selected queues.
@@ -254,6 +311,11 @@ func (j *jobChange) findNamed(ctx context.Context, streams, ids []string) (named
 // findByID returns the jobs that --id selects, which can be several because it also matches the IDs of events.
 func (j *jobChange) findByID(ctx context.Context, streams []string, id string) ([]jobs.Record, error) {
 	found, err := rheo.Collect(j.admin.Query(ctx, jobs.Filter{Filter: rheo.Filter{IDs: []string{id}}, Streams: streams, Group: j.filter.Group}))
+	for i := range found {
+		if j.name == "retry" && isUnfinished(found[i].Status) && err == nil { // only Get says why a job waits
+			found[i], err = j.admin.Get(ctx, found[i].ID)
+		}
+	}
 	if err != nil || len(found) > 0 {
 		return found, err
 	}
@@ -347,7 +409,10 @@ func (j *jobChange) applyPlan(ctx context.Context, plan *jobs.Plan, left []strin
 	if mayWaitAgain && j.hasWaitingJobs(ctx, j.filter) {
 		j.app.printNote("A job that has the status waiting runs once its batch has finished.")
 	}
-	if j.name == "retry" && outcome.Changed > 0 {
+	for _, obstacle := range outcome.Obstacles {
+		j.app.printNote("A job that is due may still wait, because %s.", strings.TrimSuffix(wording.JoinLines(obstacle), "."))
+	}
+	if j.name == "retry" && outcome.Changed > 0 && countPostponed(plan) < plan.Count {
 		filter := j.filter
 		filter.AsOf = time.Time{} // the jobs have just changed
 		j.app.noteJobPauses(ctx, j.conn, filter)

@@ -21,6 +21,7 @@ const jobsShowHelp = `Shows a job with its arguments, metadata, progress and res
 last 25 attempts, it shows when the attempt began, how long it took, which
 process made it, and its error. "rheo jobs" lists the IDs.
 
+For an unfinished job that is not running, it says why it waits, and until when.
 For the last job of a batch, it counts the members by status, and prints the
 command that lists them.
 
@@ -47,7 +48,7 @@ func (a *app) showJob(ctx context.Context, c *connection, id string) error {
 	r, err := jobs.NewAdmin(c.Client).Get(ctx, id)
 	if errors.Is(err, rheo.ErrNotFound) {
 		return withAdvice(fmt.Errorf("there is no job with the ID %q", id),
-			"A job's ID begins with the name of its stream and a slash. To find a job by its key or by its event's ID, "+
+			"A job's ID begins with the name of its queue and a slash. To find a job by its key or by its event's ID, "+
 				`use "rheo jobs" with --key or --id.`)
 	}
 	if err != nil {
@@ -56,7 +57,8 @@ func (a *app) showJob(ctx context.Context, c *connection, id string) error {
 	if a.json {
 		return writeJSON(a.stdout, newJobLine(&r))
 	}
-	if _, err := io.WriteString(a.stdout, formatJob(&r, a.width)); err != nil {
+	queue := findQueueOf(ctx, c.Stream(r.Stream))
+	if _, err := io.WriteString(a.stdout, formatJob(&r, queue, a.width)); err != nil {
 		return outputError(err)
 	}
 	if r.BatchID != "" {
@@ -64,7 +66,10 @@ func (a *app) showJob(ctx context.Context, c *connection, id string) error {
 	}
 	if findBatch(&r) != nil {
 		members := quoteWord("metadata.rheo_batch = " + string(rheo.JSON(r.ID)))
-		a.printNote("to list the members of its batch:\n  %s", a.formatJobList(findQueueOf(ctx, c.Stream(r.Stream)), "--where", members))
+		a.printNote("to list the members of its batch:\n  %s", a.formatJobList(queue, "--where", members))
+	}
+	if r.Wait != nil && r.Wait.CanRunNow {
+		a.suggest("to run it now", "jobs retry", []string{r.ID})
 	}
 	switch {
 	case r.IsErased || r.IsCancelling:
@@ -77,7 +82,7 @@ func (a *app) showJob(ctx context.Context, c *connection, id string) error {
 }
 
 // formatJob returns one labelled line for each fact. width is 0 in a pipe.
-func formatJob(r *jobs.Record, width int) string {
+func formatJob(r *jobs.Record, queue string, width int) string {
 	const (
 		labelFormat = "%-12s"
 		mostShown   = 2000 // characters of a text, on a terminal
@@ -94,10 +99,14 @@ func formatJob(r *jobs.Record, width int) string {
 	}
 	add("job", r.ID)
 	add("status", describeStatus(r))
+	if r.Wait != nil {
+		add("waits", r.Wait.Text)
+		add("until", describeEnd(r.Wait.Until))
+	}
 	add("progress", r.Progress)
 	add("batch", describeBatch(r))
-	add("stream", r.Stream)
-	add("group", r.Group)
+	add("queue", queue)
+	add("priority", strings.TrimPrefix(strings.TrimPrefix(r.Stream, queue), ":"))
 	add("type", r.Type)
 	add("key", wording.Key(r.Key))
 	if r.Batch != nil { // it isn't due until its batch has finished
@@ -121,10 +130,21 @@ func formatJob(r *jobs.Record, width int) string {
 		p.text.WriteString("\n")
 	}
 	for _, attempt := range r.Attempts {
+		if attempt.IsRerun {
+			p.text.WriteString("\nrun again\n")
+		}
 		add(fmt.Sprintf("attempt %d ", attempt.Number), describeAttempt(attempt))
 		add("  error", wording.Headline(attempt.Error))
 	}
 	return p.text.String()
+}
+
+// describeEnd returns "" for the zero time.
+func describeEnd(until time.Time) string {
+	if until.IsZero() {
+		return ""
+	}
+	return formatTime(until) + ", in " + formatDuration(time.Until(until))
 }
 
 // findBatch returns the members of a batch's last job: as they are now if it has yet to start, and otherwise as it has
@@ -202,6 +222,7 @@ type jobLine struct {
 	Type         string            `json:"type"`
 	Key          string            `json:"key"`
 	Status       jobs.Status       `json:"status"`
+	Wait         *jobs.Wait        `json:"wait,omitempty"` // only from "rheo jobs show"
 	IsCancelling bool              `json:"cancelling,omitempty"`
 	IsUnique     bool              `json:"unique,omitempty"`
 	IsErased     bool              `json:"erased,omitempty"`
@@ -236,12 +257,13 @@ type attemptLine struct {
 	Duration  time.Duration `json:"duration"`
 	Process   string        `json:"process"`
 	Error     string        `json:"error,omitempty"`
+	IsRerun   bool          `json:"rerun,omitempty"`
 }
 
 func newJobLine(r *jobs.Record) *jobLine {
 	line := &jobLine{
 		ID: r.ID, Stream: r.Stream, Group: r.Group, Type: r.Type, Key: r.Key,
-		Status: r.Status, IsCancelling: r.IsCancelling, IsUnique: r.IsUnique, IsErased: r.IsErased,
+		Status: r.Status, Wait: r.Wait, IsCancelling: r.IsCancelling, IsUnique: r.IsUnique, IsErased: r.IsErased,
 		RunAt: r.RunAt, UpdatedAt: r.UpdatedAt, EventID: r.EventID, Partition: r.Partition, Sequence: r.Sequence,
 		Args: json.RawMessage(r.Args), Metadata: r.Metadata, Attempt: r.Attempt, Error: r.Error,
 		Progress: r.Progress, BatchID: r.BatchID, Batch: (*batchLine)(findBatch(r)), Attempts: make([]attemptLine, len(r.Attempts)),
@@ -252,7 +274,7 @@ func newJobLine(r *jobs.Record) *jobLine {
 		line.ResultBase64 = []byte(r.Result)
 	}
 	for i, attempt := range r.Attempts {
-		line.Attempts[i] = attemptLine{attempt.Number, attempt.StartedAt, attempt.Duration, attempt.Process, attempt.Error}
+		line.Attempts[i] = attemptLine{attempt.Number, attempt.StartedAt, attempt.Duration, attempt.Process, attempt.Error, attempt.IsRerun}
 	}
 	return line
 }
