@@ -15,12 +15,12 @@ import (
 	"github.com/rheo-go/rheo/jobs"
 )
 
-// A job's page shows its arguments, progress, attempts and result. It is live only until the job has finished, because
-// each update reads the whole row, and a result can have megabytes.
+// A job's page shows why it waits, and its arguments, progress, attempts and result. It stays live after the job has finished,
+// because the job can still be retried or erased.
 
 type jobPage struct {
 	jobRow
-	Title             string
+	Title, Queue      string
 	Arguments, Output shownBytes // Output is the result
 	Pairs             [][2]string
 	Attempts          []jobs.Attempt // the latest first
@@ -56,6 +56,10 @@ func (v *view) loadJob(ctx context.Context) (any, error) {
 		Pairs:     listMetadata(r.Metadata), Attempts: slices.Clone(r.Attempts), Command: v.Command("jobs show", []string{r.ID}),
 	}
 	slices.Reverse(page.Attempts)
+	page.Queue = r.Stream
+	if stream := v.Progress.findStream(r.Stream); stream != nil {
+		page.Queue = stream.queueName()
+	}
 	at := position{r.Partition, r.Sequence}
 	if !r.IsErased && v.Progress.findStream(r.Stream).mayHave(at) {
 		q := url.Values{"stream": {r.Stream}, "event": {at.String()}}
@@ -67,12 +71,17 @@ func (v *view) loadJob(ctx context.Context) (any, error) {
 	}
 	// An ID also selects the jobs of other queues whose events have that ID.
 	one := &jobSearch{groupID: groupID{r.Stream, r.Group}, ID: r.ID}
+	if r.Wait != nil && r.Wait.CanRunNow {
+		postponed := *one
+		postponed.Status = string(r.Status)
+		page.Actions = []offer{v.offerJobAction(&retryJobs, &postponed, "Run now")}
+	}
 	switch {
 	case r.IsErased, r.IsCancelling:
 	case page.IsFinished():
 		page.Actions = []offer{v.offerJobAction(&retryJobs, one, "Run again")}
 	default:
-		page.Actions = []offer{v.offerJobAction(&cancelJobs, one, "Cancel the job")}
+		page.Actions = append(page.Actions, v.offerJobAction(&cancelJobs, one, "Cancel the job"))
 	}
 	return page, nil
 }
@@ -103,7 +112,12 @@ func (d *Dashboard) readJob(ctx context.Context, id string) (jobs.Record, error)
 
 // IsRunning reports whether the attempt in row i of the list is still running.
 func (p *jobPage) IsRunning(i int) bool {
-	return i == 0 && p.Status == jobs.Running && p.Attempts[0].Error == ""
+	return i == 0 && p.Status == jobs.Running && p.Wait == nil && p.Attempts[0].Error == ""
+}
+
+// Priority is "" for the normal one.
+func (p *jobPage) Priority() string {
+	return strings.TrimPrefix(strings.TrimPrefix(p.Stream, p.Queue), ":")
 }
 
 // HasOwnError reports whether the job has an error that its attempts don't show, such as why it has no result.

@@ -38,8 +38,9 @@ var retryJobs = jobAction{
 	name: "retry-jobs", command: "jobs retry", verb: "Retry", past: "queued to run again",
 	explain: "A retried job loses its result and runs again, so it repeats its effects, such as sending an email. " +
 		"If retention has removed its event, the event is appended again for all of the stream's groups.",
-	none:     "Only jobs that have finished can run again, unless they have been erased.",
-	statuses: finishedStatuses, plan: (*jobs.Admin).PlanRetry,
+	none: "Only jobs that have finished can run again, unless they have been erased. " +
+		"A search by the status queued or retrying also takes the jobs that are waiting for a time.",
+	statuses: append([]jobs.Status{jobs.Queued, jobs.Retrying}, finishedStatuses...), plan: (*jobs.Admin).PlanRetry,
 }
 
 var cancelJobs = jobAction{
@@ -51,6 +52,7 @@ var cancelJobs = jobAction{
 
 const (
 	stillRunning = "A job that was running can still succeed, if its handler finishes anyway."
+	dueNow       = "A job that is waiting for a time becomes due at once, and keeps its attempts. The next run of a periodic job keeps to its schedule."
 	waitingAgain = "A job that has the status waiting runs once its batch has finished."
 )
 
@@ -152,8 +154,16 @@ func (v *view) confirmJobs(ctx context.Context, a *jobAction) (*questionPage, er
 		return page, nil
 	}
 	page.Button = a.verb + " " + countOf(plan.Count, "job")
-	page.Title = page.Button + "?"
 	page.Texts = []string{describeStatuses(plan), a.explain}
+	switch postponed := a.countPostponed(plan); postponed {
+	case 0:
+	case plan.Count:
+		page.Button = "Run " + countOf(plan.Count, "job") + " now"
+		page.Texts[1] = dueNow
+	default:
+		page.Texts = append(page.Texts, dueNow)
+	}
+	page.Title = page.Button + "?"
 	if a == &cancelJobs && s.ID == "" && plan.ByStatus[jobs.Queued] > 0 {
 		page.Texts[0] += " The count includes any appended or scheduled jobs that are not listed yet."
 	}
@@ -163,6 +173,14 @@ func (v *view) confirmJobs(ctx context.Context, a *jobAction) (*questionPage, er
 	page.URL = s.url(a.name)
 	page.Fields = url.Values{ticketField: {string(newTicket())}, countedField: {counted.String()}}
 	return page, nil
+}
+
+// countPostponed returns how many of the plan's jobs the action makes due ahead of their time.
+func (a *jobAction) countPostponed(plan *jobs.Plan) int {
+	if a != &retryJobs {
+		return 0
+	}
+	return plan.ByStatus[jobs.Queued] + plan.ByStatus[jobs.Retrying]
 }
 
 // explainCancelledBatch returns the rules for cancelling a part of a batch, if the plan may have one. The plan doesn't say
@@ -218,20 +236,24 @@ func (v *view) serveJobAction(ctx context.Context, w http.ResponseWriter, r *htt
 	if outcome.Changed > 0 && plan.ByStatus[jobs.Running] > 0 {
 		notes = append(notes, stillRunning)
 	}
+	for _, obstacle := range outcome.Obstacles {
+		notes = append(notes, "A job that is due may still wait, because "+strings.TrimSuffix(formatLine(shorten(obstacle, 300)), ".")+".")
+	}
 	filter, _, _ := v.parseJobFilter(&s) // planJobs has checked it
-	if outcome.Changed > 0 && a == &retryJobs && v.hasWaitingJobs(ctx, filter) {
+	hasRequeued := outcome.Changed > 0 && a == &retryJobs && a.countPostponed(plan) < plan.Count
+	if hasRequeued && v.hasWaitingJobs(ctx, filter) {
 		notes = append(notes, waitingAgain)
 	}
-	if outcome.Changed > 0 && a == &retryJobs {
+	if hasRequeued {
 		notes = append(notes, v.describeJobPauses(ctx, filter)...)
 	}
 	left := describeSkipped(outcome.Skipped, gone)
 	if len(left) > 0 {
-		v.serveReport(w, r, http.StatusOK, &reportPage{Title: a.describe(outcome.Changed), Texts: append(left, notes...), Back: s.returnURL()})
+		v.serveReport(w, r, http.StatusOK, &reportPage{Title: a.describe(plan, outcome.Changed), Texts: append(left, notes...), Back: s.returnURL()})
 		return
 	}
 	next, q := s.returnPage()
-	v.serveSuccess(w, r, t, strings.TrimSpace(a.describe(outcome.Changed)+". "+strings.Join(notes, " ")), next, q)
+	v.serveSuccess(w, r, t, strings.TrimSpace(a.describe(plan, outcome.Changed)+". "+strings.Join(notes, " ")), next, q)
 }
 
 // describeJobPauses names the pauses that hold back the queued jobs among those that the filter selects. It goes by the
@@ -309,9 +331,17 @@ func describeSkipped(skipped map[string]int, gone int) (sentences []string) {
 }
 
 // describe returns a sentence without its full stop, such as "12 jobs were cancelled".
-func (a *jobAction) describe(changed int) string {
-	if changed == 0 {
-		return "No job was " + a.past
+func (a *jobAction) describe(plan *jobs.Plan, changed int) string {
+	past := a.past
+	switch postponed := a.countPostponed(plan); postponed {
+	case 0:
+	case plan.Count:
+		past = "made due"
+	default:
+		past = "retried"
 	}
-	return countVerb(int64(changed), "job", "was", "were") + " " + a.past
+	if changed == 0 {
+		return "No job was " + past
+	}
+	return countVerb(int64(changed), "job", "was", "were") + " " + past
 }

@@ -58,7 +58,9 @@ func TestSearchJobs(t *testing.T) {
 			}
 		}
 		s.get("jobs?stream=exports&status=queued&key=customer-1").shows(http.StatusOK, "1 queued", "1 succeeded",
-			"rheo jobs exports --status queued --key customer-1", "Cancel all that match…").hides("Retry all")
+			"rheo jobs exports --status queued --key customer-1", "Cancel all that match…").
+			follow("Retry all that match…").shows(http.StatusOK, "Run 1 job now?", "becomes due at once")
+		s.get("jobs?status=running").hides("Retry all")
 		s.get("jobs?stream=retry&key=a").shows(http.StatusOK, "rheo jobs --key a -- retry")
 		s.get("jobs?type=notify").shows(http.StatusOK, "2 succeeded", "These counts ignore the search by type")
 		s.get("jobs?field=payload.customer&op==&value=3").shows(http.StatusOK, "No job matches.", `put the value in quotes: "3"`)
@@ -135,7 +137,7 @@ func TestJobPage(t *testing.T) {
 		)
 		s := q.startSite()
 		job := s.get(jobPath(ids[0])).shows(http.StatusOK, "export succeeded", "Attempt 1 started", "Attempt 3 started", "took ", "in worker-6c9f7d4b8-x2x4k",
-			`first\u001b[31m`, "second\nline", "s3://exports/customer-1.csv", `"email": "ada@example.com"`, "tenantacme", "exports / workers")
+			`first\u001b[31m`, "second\nline", "s3://exports/customer-1.csv", `"email": "ada@example.com"`, "tenantacme", "Queueexports")
 		job.follow("Its event").shows(http.StatusOK, "the job").follow("See the job").shows(http.StatusOK, ids[0])
 		job.follow("Its trace").shows(http.StatusOK, "the job").follow("See the job").shows(http.StatusOK, ids[0])
 		if got := job.follow("Jobs with this key").listJobs(); !slices.Equal(got, ids[:1]) {
@@ -151,7 +153,7 @@ func TestJobPage(t *testing.T) {
 			q.Errorf("the download is %q, of the type %s", file.body, file.header.Get("Content-Type"))
 		}
 		for _, id := range []string{"exports/nothing", "", "\x00\xff"} {
-			s.get(jobPath(id)).shows(http.StatusNotFound)
+			s.get(jobPath(id)).shows(http.StatusNotFound, "no job has the ID").hides("sql:")
 		}
 
 		_, err := q.table.Stream().Erase(q.Context(), rheo.Filter{Keys: []string{"customer-1"}})

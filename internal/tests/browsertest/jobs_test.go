@@ -72,7 +72,7 @@ func TestSupportTicket(t *testing.T) {
 	b.doubleClick("Retry 1 job")
 	b.see("1 job was queued to run again")
 	b.waitFor(`document.querySelectorAll(".attempts li").length == 4 && document.querySelector("h1").innerText.includes("succeeded")`)
-	b.waitFor(`updates === undefined || updates.readyState == EventSource.CLOSED`) // a finished job is not read again
+	b.see("Before it was run again")
 	if runs := q.countRuns("customer-42"); runs != 4 {
 		t.Errorf("the export has had %d attempts, want 4", runs)
 	}
