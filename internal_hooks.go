@@ -39,6 +39,8 @@ func init() {
 		Erase:          (*Stream).eraseCountingJobs,
 		FindEvents:     (*Stream).findJobEvents,
 		FindFates:      (*Group).findFates,
+		FindObstacle:   (*Group).findJobObstacle,
+		RunNow:         (*Group).runJobNow,
 		ListUnfinished: (*Group).listUnfinished,
 		Reopen:         (*Group).reopenJobEvents,
 		WantAll:        func(g *Group) { g.rememberFilter(&Filter{}) },

@@ -88,7 +88,7 @@ for (const type of ["mouseout", "focusout"]) {
   });
 }
 
-// A page is final if it shows something that has ended, such as a finished job. It needs no more updates.
+// A page is final if it cannot change, such as a search with a mistake. It needs no updates.
 const isFinal = () => document.querySelector("[data-final]");
 
 function connect() {

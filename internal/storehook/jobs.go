@@ -33,6 +33,10 @@ type JobFuncs[Client, Stream, Group, Consumer, Event, Delivery, Filter, Tx, Drai
 	FindEvents func(s *Stream, ctx context.Context, partitions int, rows []*jobtable.Row) (map[*jobtable.Row]*Event, error)
 	// FindFates returns what has become of each job's event.
 	FindFates func(g *Group, ctx context.Context, rows []*jobtable.Row) ([]jobtable.Fate, error)
+	// FindObstacle returns what keeps an unfinished job of the named queue from starting, other than its own time.
+	FindObstacle func(g *Group, ctx context.Context, queue string, r *jobtable.Row, f *jobtable.Fate) (jobtable.Obstacle, error)
+	// RunNow ends the wait for a time that the fate describes, and reports whether the job was still in it.
+	RunNow func(g *Group, ctx context.Context, r *jobtable.Row, hasRow bool, f *jobtable.Fate) (bool, error)
 	// ListUnfinished yields the matching events that the group has yet to finish, and the scheduled ones unless due is nil.
 	ListUnfinished func(g *Group, ctx context.Context, f Filter, due *jobtable.DueTimes) iter.Seq2[Event, error]
 	// Reopen redelivers the events of jobs that are to run again.
