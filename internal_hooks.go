@@ -40,6 +40,8 @@ func init() {
 		RepeatUntil:    (*Stream).repeatUntil,
 		FindEvents:     (*Stream).findJobEvents,
 		FindFates:      (*Group).findFates,
+		FindObstacle:   (*Group).findJobObstacle,
+		RunNow:         (*Group).runJobNow,
 		ListUnfinished: (*Group).listUnfinished,
 		PassOnLimits:   (*Stream).passOnLimits,
 		Reopen:         (*Group).reopenJobEvents,
