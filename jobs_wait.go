@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -17,8 +18,7 @@ import (
 
 // findJobObstacle is like explainWait, in the words of jobs. queue is the name of the stream with the job's normal priority.
 func (g *Group) findJobObstacle(ctx context.Context, queue string, r *jobtable.Row, f *jobtable.Fate) (jobtable.Obstacle, error) {
-	names := []string{queue, jobtable.NameClass(queue, jobtable.High), jobtable.NameClass(queue, jobtable.Low)}
-	names = slices.DeleteFunc(names, func(name string) bool { return len(name) > store.MaxNameBytes })
+	names := slices.DeleteFunc(jobtable.ListStreamNames(queue), func(name string) bool { return len(name) > store.MaxNameBytes })
 	priorities, err := g.stream.client.Groups(ctx, names...)
 	if err != nil {
 		return jobtable.Obstacle{}, err
@@ -130,7 +130,8 @@ func (g *Group) runJobNow(ctx context.Context, r *jobtable.Row, hasRow bool, f *
 	return err == nil, err
 }
 
-var errWaitChanged = errors.New("the job has changed")
+// errWaitChanged is a conflict, so that SQLite doesn't fail the other writes that share the commit.
+var errWaitChanged = fmt.Errorf("%w: the job has changed", ErrConflict)
 
 // readScheduled returns errWaitChanged if no event has the due time and the version. A page can only start after a version,
 // so we start at a prefix of it, which few others share however many are due at that time.

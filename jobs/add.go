@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ type newJob struct {
 	batchID   string
 	event     rheo.Event
 	runAt     time.Time
+	dueAt     time.Time // before runAt if the job is inserted late
 	isDelayed bool
 	hasTime   bool // the user has set the event's timestamp
 }
@@ -47,7 +49,7 @@ func (q *queue) prepareJob(request *Request, batchID string) (job *newJob, err e
 			"to run a job once for each ID, pass the event to the stream's Append or Schedule", request.Event.ID)
 	}
 	now := time.Now()
-	job = &newJob{batchID: batchID, runAt: now, isDelayed: request.At.After(now), hasTime: !request.Event.Timestamp.IsZero()}
+	job = &newJob{batchID: batchID, runAt: now, dueAt: cmp.Or(request.At, now), isDelayed: request.At.After(now), hasTime: !request.Event.Timestamp.IsZero()}
 	job.event = withEntry(request.Event, batchEntry, batchID) // the user may have copied a member's metadata
 	job.class, err = q.choose(&job.event)
 	if err != nil {
@@ -68,7 +70,8 @@ func (q *queue) prepareJob(request *Request, batchID string) (job *newJob, err e
 func (j *newJob) isWaiting() bool { return j.batchID == j.id }
 
 func (j *newJob) newRow(stream *jobtable.Stream) *jobtable.Row {
-	row := j.class.table.NewRow(stream, j.class.group.Name(), j.id, (*match.Event)(&j.event), j.runAt)
+	row := j.class.table.NewRow(stream, j.class.group.Name(), j.id, (*match.Event)(&j.event), j.dueAt) // which chooses the period
+	row.RunAt = j.runAt.UnixMicro()
 	row.BatchID = j.batchID
 	if j.isWaiting() {
 		row.Status = jobtable.Waiting

@@ -79,7 +79,7 @@ func (r *run) listWaitingBefore(ctx context.Context, row *jobtable.Row, since in
 		Since: time.UnixMicro(since), Before: time.UnixMicro(row.RunAt),
 	}
 	queue := cmp.Or(r.owner.ClassOf(), r.owner.Name)
-	for _, stream := range []string{jobtable.NameClass(queue, jobtable.High), queue, jobtable.NameClass(queue, jobtable.Low)} {
+	for _, stream := range jobtable.ListStreamNames(queue) {
 		if len(stream) > store.MaxNameBytes {
 			continue
 		}

@@ -95,27 +95,24 @@ func open[X any](ctx context.Context, client *rheo.Client, txs rheo.Transactor[X
 	return t, nil
 }
 
-// setRetention sends no statement if all streams had the wanted age when Open read them.
-func (q *queue) setRetention(ctx context.Context, streams map[string]*jobtable.Stream, maxAge time.Duration) error {
+// setRetention sends no statement if all streams had the wanted age when Open read them, and the priorities were following the queue.
+func (q *queue) setRetention(ctx context.Context, streams map[string]*jobtable.Stream, maxAge time.Duration) (err error) {
 	own := q.byPriority[Normal].stream
 	stored := streams[own.Name()]
+	mayDiffer := func(c *class) bool {
+		stream := cmp.Or(c.known.Load(), streams[c.stream.Name()])
+		return c.classOf != "" && stream != nil && (stream.MaxAge != stored.MaxAge || !stream.Inherits)
+	}
 	// The default age has to be chosen too, so that it no longer gives way.
 	if maxAge != 0 && (stored.MaxAge != max(maxAge, 0) || maxAge == changes.DefaultQueueMaxAge) {
-		_, err := own.Client().EnsureStream(ctx, own.Name(), &rheo.StreamConfig{MaxAge: maxAge})
-		return err
+		_, err = own.Client().EnsureStream(ctx, own.Name(), &rheo.StreamConfig{MaxAge: maxAge})
+	} else if slices.ContainsFunc(q.list(), mayDiffer) {
+		err = rheohook.Jobs.PassOnLimits(own, ctx)
 	}
-	for _, c := range q.list() {
-		stream := cmp.Or(c.known.Load(), streams[c.stream.Name()])
-		if stream == nil || stream.MaxAge == stored.MaxAge {
-			continue
-		}
-		err := rheohook.Jobs.PassOnLimits(own, ctx)
-		if errors.Is(err, rheo.ErrRefused) { // as in refreshStream
-			return nil
-		}
-		return err
+	if errors.Is(err, rheo.ErrRefused) { // as in refreshStream
+		return nil
 	}
-	return nil
+	return err
 }
 
 // foundQueue is what the store has of a queue.

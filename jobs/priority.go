@@ -22,7 +22,7 @@ type Priority string
 // The priorities. List those that you use in [Options].Priorities.
 const (
 	High   Priority = jobtable.High
-	Normal Priority = "normal"
+	Normal Priority = jobtable.Normal
 	Low    Priority = jobtable.Low
 )
 

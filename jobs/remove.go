@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/errkind"
 	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/rheohook"
@@ -33,12 +34,15 @@ func (q *queue) removeOld(ctx context.Context, age time.Duration) (removed int64
 	if err != nil {
 		return 0, err
 	}
-	if err := c.table.RemoveFreeKeys(ctx); err != nil {
+	groups, err := c.stream.Groups(ctx)
+	if err != nil {
 		return 0, err
 	}
+	isOfOtherQueue := func(r *jobtable.Row) bool { // nobody else could remove the jobs of a deleted group
+		return r.Group != c.group.Name() && slices.ContainsFunc(groups, func(g rheo.GroupInfo) bool { return g.Name == r.Group })
+	}
 	choose := func(ctx context.Context, rows []*jobtable.Row) ([]*jobtable.Row, error) {
-		rows = slices.DeleteFunc(rows, func(r *jobtable.Row) bool { return r.Group != c.group.Name() })
-		return c.table.DropAwaited(ctx, rows)
+		return c.table.DropAwaited(ctx, slices.DeleteFunc(rows, isOfOtherQueue))
 	}
 	for _, source := range sources {
 		n, err := c.table.RemoveOld(ctx, source.Stream.ID, before, choose)
@@ -47,7 +51,7 @@ func (q *queue) removeOld(ctx context.Context, age time.Duration) (removed int64
 			return removed, err
 		}
 	}
-	return removed, nil
+	return removed, c.table.RemoveLeftoverKeys(ctx)
 }
 
 // Some expired jobs have to stay, such as failed ones with dead letters. To keep them from costing anything much, a class

@@ -33,7 +33,7 @@ func Unique(event rheo.Event) rheo.Event {
 //
 // Periods are counted as by [rheo.Every], so an hour starts on the hour and a day at midnight UTC. Jobs of different
 // periods are independent, and may run moments apart or at the same time. A job stays in the period in which it was first
-// due, even if it is retried or run early. An event that you pass to Append, Schedule or Repeat is due at its timestamp.
+// due, even if it is inserted late, retried or run early. An event that you pass to Append, Schedule or Repeat is due at its timestamp.
 //
 // If the period isn't positive, inserting the job returns [rheo.ErrInvalid], and an appended event is treated as [Unique].
 func UniquePer(event rheo.Event, period time.Duration) rheo.Event {

@@ -313,6 +313,12 @@ func withRemovedLimits(stream *rheo.StreamInfo) rheo.StreamConfig {
 	for _, name := range stream.RemovedLimits {
 		setLimit(&config, name, -1)
 	}
+	isOfPriority := func(table rheo.JobTable) bool { return table.ClassOf != "" }
+	if slices.ContainsFunc(stream.JobTables, isOfPriority) { // which would otherwise inherit the limits that it lacks
+		config.MaxAge = cmp.Or(config.MaxAge, -1)
+		config.MaxEvents = cmp.Or(config.MaxEvents, -1)
+		config.AbandonedAfter = cmp.Or(config.AbandonedAfter, -1)
+	}
 	return config
 }
 

@@ -138,6 +138,7 @@ type Stream struct {
 	CreatedAt  int64 // in microseconds since 1970
 	Partitions int
 	MaxAge     time.Duration
+	Inherits   bool    // some of its limits are those of its queue; only [Conn.FindStream] and [Pool.FindStreams] know that
 	First      []int64 // the log's first sequence number in each partition; unset by [Conn.FindStream]
 	Queues     []Queue
 	// QueueID is set for the stream of a priority class, and is the ID of the queue's own stream. Only
@@ -166,6 +167,9 @@ const (
 	classSeparator = ":"
 )
 
+// Normal is the priority whose stream is the queue's own.
+const Normal = "normal"
+
 // NameClass returns the name of the stream for one of a queue's priorities.
 func NameClass(queue, priority string) string { return queue + classSeparator + priority }
 
@@ -175,7 +179,7 @@ func ListStreamNames(queue string) []string {
 }
 
 // TrimNormal returns "mail" for "mail:normal", which is how users name only the queue's own stream. Other names stay as they are.
-func TrimNormal(name string) string { return strings.TrimSuffix(name, classSeparator+"normal") }
+func TrimNormal(name string) string { return strings.TrimSuffix(name, classSeparator+Normal) }
 
 // Queue is a group whose jobs are in a table. It converts to rheo.JobTable.
 type Queue struct {

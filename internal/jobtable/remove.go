@@ -156,7 +156,7 @@ func (t *Table) RemoveAll(ctx context.Context, stream *Stream) error {
 			return err
 		}
 	}
-	return t.RemoveFreeKeys(ctx)
+	return t.removeFreeKeys(ctx)
 }
 
 func listIDs(rows []*Row) []string {

@@ -149,8 +149,8 @@ func (t *Table) checkHoldersBeside(ctx context.Context, tx Tx, holders []holder)
 	return held, unsure, err
 }
 
-// RemoveFreeKeys deletes the rows of MySQL's second table whose jobs have given up their keys or are gone.
-func (t *Table) RemoveFreeKeys(ctx context.Context) error {
+// removeFreeKeys deletes the rows of MySQL's second table whose jobs have given up their keys or are gone.
+func (t *Table) removeFreeKeys(ctx context.Context) error {
 	if t.dialect != MySQL {
 		return nil
 	}

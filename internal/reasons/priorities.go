@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/rheo-go/rheo"
@@ -15,8 +14,6 @@ import (
 
 // On the command line, the name of a queue such as mail covers the streams of all its priorities, and mail:normal stands
 // for the stream mail alone. Advice that is based on that one stream must use the longer name, or it would reach further.
-
-const normalSuffix = ":normal"
 
 // JobTables returns a stream's job tables, and whether the stream exists.
 type JobTables func(stream string) (tables []rheo.JobTable, exists bool)
@@ -31,8 +28,8 @@ func ReadJobTables(ctx context.Context, client *rheo.Client, names ...string) (J
 	}
 	var related []string
 	for _, name := range names {
-		related = append(related, name, strings.TrimSuffix(name, normalSuffix))
-		related = append(related, nameClasses(name)...)
+		related = append(related, jobtable.TrimNormal(name))
+		related = append(related, jobtable.ListStreamNames(name)...)
 	}
 	related = slices.DeleteFunc(related, func(name string) bool { return len(name) > store.MaxNameBytes || !utf8.ValidString(name) })
 	_, err := rheohook.Jobs.DescribeClient(client, ctx)
@@ -51,15 +48,11 @@ func ReadJobTables(ctx context.Context, client *rheo.Client, names ...string) (J
 	return lookUp, err
 }
 
-func nameClasses(queue string) []string {
-	return []string{jobtable.NameClass(queue, jobtable.High), jobtable.NameClass(queue, jobtable.Low)}
-}
-
 // Resolve returns the streams that a name covers, starting with the queue's own. If a group is given, the other
 // priorities count only if that group runs their jobs.
 func (lookUp JobTables) Resolve(name, group string) []string {
 	if _, exists := lookUp(name); !exists {
-		queue := strings.TrimSuffix(name, normalSuffix)
+		queue := jobtable.TrimNormal(name)
 		if tables, _ := lookUp(queue); len(tables) > 0 {
 			return []string{queue}
 		}
@@ -67,7 +60,7 @@ func (lookUp JobTables) Resolve(name, group string) []string {
 	}
 	streams := []string{name}
 	isOfQueue := func(t rheo.JobTable) bool { return t.ClassOf == name && (group == "" || t.Group == group) }
-	for _, class := range nameClasses(name) {
+	for _, class := range jobtable.ListStreamNames(name)[1:] {
 		if tables, _ := lookUp(class); slices.ContainsFunc(tables, isOfQueue) {
 			streams = append(streams, class)
 		}
@@ -78,7 +71,7 @@ func (lookUp JobTables) Resolve(name, group string) []string {
 // NameAlone returns the name with which a command reaches the stream and no other. group is empty if the command has none.
 func (lookUp JobTables) NameAlone(stream, group string) string {
 	if len(lookUp.Resolve(stream, group)) > 1 {
-		return stream + normalSuffix
+		return jobtable.NameClass(stream, jobtable.Normal)
 	}
 	return stream
 }

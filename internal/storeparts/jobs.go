@@ -121,9 +121,12 @@ func (c *jobConn) readStreams(ctx context.Context, names ...string) (map[string]
 		if err != nil {
 			return nil, err
 		}
+		var info rheo.StreamInfo
+		config.Describe(&info)
 		streams[row.Name] = &jobtable.Stream{
 			Name: row.Name, ID: Identity(time.UnixMicro(row.CreatedAt), row.ID), Key: row.Key, CreatedAt: row.CreatedAt,
 			Partitions: cmp.Or(row.Partitions, config.Partitions), MaxAge: config.MaxAge, Queues: listQueues(&config),
+			Inherits: len(info.InheritedLimits) > 0,
 		}
 	}
 	return streams, nil

@@ -9,22 +9,46 @@ import (
 // priorities has the queue's. Only a call with the role [changes.Parent] keeps such a limit inherited, and it changes no
 // others. Any other call that sets the limit makes it the stream's own.
 
+// inheritance records the limits that a stream inherits.
+type inheritance struct {
+	limitSet
+	// IsInferred is true for a priority from an earlier release, which ignored a program that asked for less. It must go on
+	// doing so, or the upgrade would shorten the retention.
+	IsInferred bool `json:"inferred,omitempty"`
+}
+
+// limits returns none if the receiver is nil.
+func (i *inheritance) limits() limitSet {
+	if i == nil {
+		return limitSet{}
+	}
+	return i.limitSet
+}
+
+// lowerable returns the limits that even a program without a revision may lower.
+func (i *inheritance) lowerable() limitSet {
+	if i == nil || i.IsInferred {
+		return limitSet{}
+	}
+	return i.limitSet
+}
+
 // findInherited returns the limits that are inherited before a call. A priority from an earlier release has no record of them.
 // It inherits those that nobody has changed and that its queue also has, and the default age if the queue's is longer, so
 // that an upgrade shortens nothing.
-func (s Stream) findInherited(wanted *rheo.StreamConfig, caller string) *limitSet {
+func (s Stream) findInherited(wanted *rheo.StreamConfig, caller string) *inheritance {
 	if s.inherited != nil || !s.isPriority() {
 		return s.inherited
 	}
 	if caller != changes.Parent || s.LastChange != nil {
-		return new(limitSet)
+		return new(inheritance)
 	}
 	isLonger := wanted.MaxAge < 0 || wanted.MaxAge > s.MaxAge
-	return &limitSet{
+	return &inheritance{IsInferred: true, limitSet: limitSet{
 		MaxAge:         s.MaxAge == max(wanted.MaxAge, 0) || s.MaxAge == changes.DefaultQueueMaxAge && isLonger,
 		MaxEvents:      s.MaxEvents == max(wanted.MaxEvents, 0),
 		AbandonedAfter: s.AbandonedAfter == max(wanted.AbandonedAfter, 0),
-	}
+	}}
 }
 
 func (s Stream) isPriority() bool {
@@ -38,7 +62,7 @@ func (s Stream) isPriority() bool {
 
 // onlyInherited leaves out the wanted limits that are the stream's own.
 func (s Stream) onlyInherited(wanted rheo.StreamConfig) rheo.StreamConfig {
-	inherited := s.inherited.orNone()
+	inherited := s.inherited.limits()
 	if !inherited.MaxAge {
 		wanted.MaxAge = 0
 	}
@@ -52,21 +76,21 @@ func (s Stream) onlyInherited(wanted rheo.StreamConfig) rheo.StreamConfig {
 }
 
 // inheritedAfter returns the record after a call that asked for wanted.
-func (s Stream) inheritedAfter(wanted *rheo.StreamConfig, caller string) *limitSet {
+func (s Stream) inheritedAfter(wanted *rheo.StreamConfig, caller string) *inheritance {
 	isIgnored := wanted.Revision > 0 && wanted.Revision <= s.Revision
 	if s.inherited == nil || caller == changes.Parent || isIgnored {
 		return s.inherited
 	}
-	return &limitSet{
+	return &inheritance{IsInferred: s.inherited.IsInferred, limitSet: limitSet{
 		MaxAge:         s.inherited.MaxAge && wanted.MaxAge == 0,
 		MaxEvents:      s.inherited.MaxEvents && wanted.MaxEvents == 0,
 		AbandonedAfter: s.inherited.AbandonedAfter && wanted.AbandonedAfter == 0,
-	}
+	}}
 }
 
 // listUnset returns the limits that nobody has set or removed.
-func (s Stream) listUnset() *limitSet {
-	return &limitSet{
+func (s Stream) listUnset() limitSet {
+	return limitSet{
 		MaxAge:         s.MaxAge == 0 && !s.removed.MaxAge,
 		MaxEvents:      s.MaxEvents == 0 && !s.removed.MaxEvents,
 		AbandonedAfter: s.AbandonedAfter == 0 && !s.removed.AbandonedAfter,

@@ -17,14 +17,14 @@ type limitSet struct {
 
 // withoutShorterLimits leaves out the wanted limits that would shorten a retention that somebody has chosen.
 func (s Stream) withoutShorterLimits(wanted rheo.StreamConfig) rheo.StreamConfig {
-	inherited := s.inherited.orNone()
-	if !inherited.MaxAge && shortens(s.MaxAge, wanted.MaxAge, s.removed.MaxAge) {
+	lowerable := s.inherited.lowerable()
+	if !lowerable.MaxAge && shortens(s.MaxAge, wanted.MaxAge, s.removed.MaxAge) {
 		wanted.MaxAge = 0
 	}
-	if !inherited.MaxEvents && shortens(s.MaxEvents, wanted.MaxEvents, s.removed.MaxEvents) {
+	if !lowerable.MaxEvents && shortens(s.MaxEvents, wanted.MaxEvents, s.removed.MaxEvents) {
 		wanted.MaxEvents = 0
 	}
-	if !inherited.AbandonedAfter && shortens(s.AbandonedAfter, wanted.AbandonedAfter, s.removed.AbandonedAfter) {
+	if !lowerable.AbandonedAfter && shortens(s.AbandonedAfter, wanted.AbandonedAfter, s.removed.AbandonedAfter) {
 		wanted.AbandonedAfter = 0
 	}
 	return wanted
@@ -45,17 +45,7 @@ func (s Stream) removedAfter(next, wanted *rheo.StreamConfig, caller string) lim
 	}
 }
 
-func (r *limitSet) orNone() limitSet {
-	if r == nil {
-		return limitSet{}
-	}
-	return *r
-}
-
-func (r *limitSet) listNames() (names []string) {
-	if r == nil {
-		return nil
-	}
+func (r limitSet) listNames() (names []string) {
 	if r.MaxAge {
 		names = append(names, "MaxAge")
 	}

@@ -17,8 +17,8 @@ type Stream struct {
 	rheo.StreamConfig
 	LastChange *rheo.ConfigChange `json:"last_change,omitempty"`
 
-	removed   limitSet  // which would otherwise look like limits that were never set
-	inherited *limitSet // nil unless the stream belongs to a job queue
+	removed   limitSet     // which would otherwise look like limits that were never set
+	inherited *inheritance // nil unless the stream belongs to a job queue
 	jobTables []rheo.JobTable
 	document  string
 }
@@ -30,7 +30,7 @@ type streamFields Stream
 type streamDocument struct {
 	streamFields
 	Removed   limitSet        `json:"removed_limits,omitzero"`
-	Inherited *limitSet       `json:"inherited_limits,omitempty"`
+	Inherited *inheritance    `json:"inherited_limits,omitempty"`
 	JobTables []rheo.JobTable `json:"job_tables,omitempty"`
 }
 
@@ -58,7 +58,7 @@ func NewStream(ctx context.Context, wanted rheo.StreamConfig) (Stream, error) {
 	changes.FindTrace[rheo.StreamConfig](ctx).Report(changes.Result[rheo.StreamConfig]{IsNew: true, After: config})
 	s := Stream{StreamConfig: config}
 	if changes.FindRole(ctx) == changes.Parent {
-		s.inherited = &limitSet{MaxAge: true, MaxEvents: true, AbandonedAfter: true}
+		s.inherited = &inheritance{limitSet: limitSet{MaxAge: true, MaxEvents: true, AbandonedAfter: true}}
 	}
 	return s.encode()
 }
@@ -101,7 +101,7 @@ func (s Stream) AddJobTable(table rheo.JobTable) (Stream, error) {
 		return s, nil
 	}
 	if table.ClassOf != "" && s.inherited == nil && !s.isPriority() {
-		s.inherited = s.listUnset()
+		s.inherited = &inheritance{limitSet: s.listUnset()}
 	}
 	s.jobTables = append(slices.Clone(s.jobTables), table)
 	return s.encode()
@@ -124,7 +124,7 @@ func (s Stream) Describe(info *rheo.StreamInfo) {
 	info.Config = s.StreamConfig
 	info.LastChange = cloneChange(s.LastChange)
 	info.RemovedLimits = s.removed.listNames()
-	info.InheritedLimits = s.inherited.listNames()
+	info.InheritedLimits = s.inherited.limits().listNames()
 	info.JobTables = slices.Clone(s.jobTables)
 }
 

@@ -85,10 +85,11 @@ func TestEraseByTheIDOfAnEventThatIsGone(t *testing.T) {
 
 func TestEraseLeavesOtherStreamsAlone(t *testing.T) {
 	onEachDatabase(t, func(b *testbed) {
-		other := b.newQueue("other", "workers", nil, nil, nil).insertNew("alice")
+		other := b.newQueue("other", "workers", nil, nil, nil)
+		id := other.insertNew("alice")
 		expect(b.t, b.eraseKeys("alice"), 0)
 		expect(b.t, b.erase(rheo.Filter{Types: []string{Export.Name()}}), 0)
-		expect(b.t, b.describe(other), "queued/0")
+		expect(b.t, other.describe(id), "queued/0")
 	})
 }
 

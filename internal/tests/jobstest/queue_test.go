@@ -145,6 +145,10 @@ func TestInfoCountsEveryPriorityWithoutCancelledJobs(t *testing.T) {
 		delayed, err := m.InsertMany(t.Context(), []jobs.Request{tomorrow("a"), tomorrow("b")})
 		must(t, err)
 		m.cancel(delayed[0].ID)
+		_, err = m.InsertMany(t.Context(), []jobs.Request{tomorrow("erased"), {Event: Export.New("erased", "")}})
+		must(t, err)
+		_, err = m.Stream().EraseKeys(t.Context(), "erased")
+		must(t, err)
 
 		info := m.info()
 		expect(t, describeCounts(info.Counts), "5 waiting, 0 running, 1 delayed, 1 failed")
@@ -159,5 +163,31 @@ func TestInfoCountsEveryPriorityWithoutCancelledJobs(t *testing.T) {
 		must(t, err)
 		expect(t, len(queues), 2)
 		expect(t, fmt.Sprint(queues[0].Name, " ", queues[0].Backlog, " ", queues[1].Counts == info.Counts), "globex 1 true")
+	})
+}
+
+func TestRemoveOldTakesTheJobsOfADeletedGroup(t *testing.T) {
+	onAnyDatabase(t, func(b *testbed) {
+		former := b.newQueue("jobs", "former", nil, nil, nil)
+		former.insertNew("alice")
+		former.drain(succeed)
+		expect(b.t, b.removeOld(0), 0)
+		must(b.t, former.group.Delete(b.t.Context()))
+		expect(b.t, b.removeOld(0), 1)
+	})
+}
+
+func TestJobThatIsInsertedLateKeepsItsPeriod(t *testing.T) {
+	onAnyDatabase(t, func(b *testbed) {
+		m := b.openMailer()
+		daily := jobs.UniquePer(Export.New("alice", ""), day)
+		now := time.Now()
+		var areNew []bool
+		for _, days := range []time.Duration{2, 1, 0, 1} {
+			_, isNew, err := m.InsertAt(b.t.Context(), daily, now.Add(-days*day))
+			must(b.t, err)
+			areNew = append(areNew, isNew)
+		}
+		expect(b.t, fmt.Sprint(areNew), "[true true true false]")
 	})
 }

@@ -58,7 +58,8 @@ func TestDrainRemovesOldJobs(t *testing.T) {
 		_, err = m.Cancel(ctx, m.add(Export.New("", "")))
 		must(t, err)
 		awaitRows(3 + len(members))
-		expect(t, fmt.Sprint(m.exists(ofNew), m.exists(failed), m.exists(last), m.exists(memberIDs[0])), "true true true true")
+		expect(t, b.get(ofNew).Status, jobs.Cancelled)
+		expect(t, fmt.Sprint(m.exists(failed), m.exists(last), m.exists(memberIDs[0])), "true true true")
 
 		_, err = m.Stream().Cancel(ctx, "", memberIDs[250])
 		must(t, err)
@@ -69,7 +70,7 @@ func TestDrainRemovesOldJobs(t *testing.T) {
 		_, err = group.Discard(ctx, letters...)
 		must(t, err)
 		awaitRows(1)
-		expect(t, m.exists(ofNew), true)
+		expect(t, b.get(ofNew).Status, jobs.Cancelled)
 	})
 }
 

@@ -134,6 +134,7 @@ func TestUpgradeShortensNoRetention(t *testing.T) {
 			b.storeAsReleased(name+":low", time.Duration(c.priorities), true)
 			m.reopen(name, 0)
 			m.keep(name, rheo.StreamConfig{MaxAge: time.Duration(c.program) * day})
+			m.keep(name+":high", rheo.StreamConfig{MaxAge: time.Duration(c.program) * day})
 			expect(b.t, m.describeDays(), c.upgraded)
 			m.keep(name, rheo.StreamConfig{MaxAge: 3 * day, Revision: 1})
 			expect(b.t, m.describeDays(), c.afterChange)
@@ -150,5 +151,16 @@ func TestMovedQueueKeepsWhatItInherits(t *testing.T) {
 		moved := target.openMailer(jobs.High, jobs.Low)
 		expect(b.t, moved.describeDays(), "[7 7 2]")
 		expect(b.t, moved.reopen("mail", day).describeDays(), "[1 1 2]")
+	})
+}
+
+func TestMoveOfAReleasedQueueShortensNothing(t *testing.T) {
+	onAnyDatabase(t, func(b *testbed) {
+		target := b.newTarget()
+		m := newMove(b, target.openStore(), jobs.High)
+		b.storeAsReleased("mail", 1, false)
+		b.storeAsReleased("mail:high", 0, false)
+		m.finish("mail", "mail:high")
+		expect(b.t, target.openMailer(jobs.High).describeDays(), "[0 1]")
 	})
 }

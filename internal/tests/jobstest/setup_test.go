@@ -205,7 +205,7 @@ func TestTwoQueuesRunTogether(t *testing.T) {
 				other.NewConsumer(rheo.Route(other.handle(Export, succeed, rheo.Policy{})), nil))
 		}()
 		expect(b.t, b.awaitJob(ids[0], "succeeded/1").Stream, "jobs")
-		expect(b.t, b.awaitJob(ids[1], "succeeded/1").Stream, "other")
+		expect(b.t, other.awaitJob(ids[1], "succeeded/1").Stream, "other")
 		stop()
 		must(b.t, <-ended)
 	})

@@ -83,7 +83,8 @@ func TestTwoStoresShareATable(t *testing.T) {
 
 		_, err := b.Get(ctx, id)
 		expectError(t, err, rheo.ErrNotFound, "")
-		expect(t, b.cancel(id), false)
+		_, err = b.Cancel(ctx, id)
+		expectError(t, err, rheo.ErrNotFound, "")
 		queued, err := b.List(ctx, jobs.Queued, 10)
 		must(t, err)
 		expect(t, len(queued), 1)

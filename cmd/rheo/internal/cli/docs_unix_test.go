@@ -192,7 +192,8 @@ func checkDocCommand(words []string) error {
 		return err
 	}
 	cmd.InitDefaultHelpFlag()
-	takesStream := strings.Contains(cmd.Use, "STREAM") // "rheo jobs" has both subcommands and an argument
+	// "rheo jobs" and "rheo queues" have both subcommands and an argument.
+	takesStream := strings.Contains(cmd.Use, "STREAM") || strings.Contains(cmd.Use, "QUEUE")
 	if takesStream && cmd.HasSubCommands() && cmd.ParseFlags(rest) == nil {
 		return cmd.ValidateArgs(cmd.Flags().Args())
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/wording"
 	"github.com/rheo-go/rheo/jobs"
 )
@@ -222,12 +221,16 @@ func (j *jobChange) notePeriodic(ctx context.Context, named []jobs.Record) {
 		if r.Wait == nil || r.Wait.Cause != jobs.WaitPeriodic {
 			continue
 		}
-		series, _ := jobtable.ParseOccurrence(r.EventID)
-		flags := []string{"--run", quoteWord(strings.TrimSuffix(series, "/"))}
+		all, _ := jobs.NewAdmin(j.conn.Client).Periodic(ctx, r.Stream) // advice is not worth failing for
+		at := slices.IndexFunc(all, func(p jobs.Periodic) bool { return p.Next.ID == r.ID })
+		if at < 0 {
+			continue
+		}
+		flags := []string{"--run", quoteWord(all[at].Name)}
 		if r.Key != "" {
 			flags = append(flags, "--key", quoteWord(r.Key))
 		}
-		j.app.suggest("to add a run by hand", "jobs periodic", []string{findQueueOf(ctx, j.conn.Stream(r.Stream))}, flags...)
+		j.app.suggest("to add a run by hand", "jobs periodic", []string{all[at].Queue}, flags...)
 	}
 }
 

@@ -58,7 +58,7 @@ func addLimits(cmd *cobra.Command, config *rheo.StreamConfig) {
 func (a *app) newStreamSetCommand() *cobra.Command {
 	var config rheo.StreamConfig
 	cmd := a.newCommand("set STREAM [flags]", "Change the limits of a stream", cobra.ExactArgs(1), func(ctx context.Context, args []string) error {
-		return a.withStore(ctx, func(c *connection) error { return a.ensureStream(ctx, c, args[0], &config, refuseMissing) })
+		return a.withStore(ctx, func(c *connection) error { return a.setLimits(ctx, c, args[0], &config) })
 	})
 	cmd.Long = `Changes the limits of an existing stream. Limits that you omit stay as
 they are. The name of a job queue covers each priority that has not been given
@@ -72,16 +72,12 @@ that limit by its own name, such as mail:high or mail:normal.
 }
 
 func (a *app) ensureStream(ctx context.Context, c *connection, name string, config *rheo.StreamConfig, ifMissing whenMissing) error {
-	stream, err := resolveForLimits(ctx, c.Client, name, config)
-	if err != nil {
-		return err
-	}
-	before, err := stream.Info(ctx)
+	before, err := c.Stream(name).Info(ctx)
 	if err != nil && ifMissing == refuseMissing {
 		return err
 	}
 	existed := err == nil
-	_, err = c.EnsureStream(ctx, stream.Name(), config)
+	stream, err := c.EnsureStream(ctx, name, config)
 	if errors.Is(err, rheo.ErrConflict) {
 		flag := "--partitions"
 		if config.Partitions == 0 || config.Partitions == before.Config.Partitions {
@@ -106,10 +102,7 @@ func (a *app) ensureStream(ctx context.Context, c *connection, name string, conf
 	case existed:
 		text = "stream %s already exists, with %s"
 	}
-	if err := a.printResult(info, text, name, countOf(info.Config.Partitions, "partition")); err != nil || len(info.JobTables) == 0 {
-		return err
-	}
-	return a.notePriorityLimits(ctx, c.Client, name, config)
+	return a.printResult(info, text, name, countOf(info.Config.Partitions, "partition"))
 }
 
 func (a *app) newStreamListCommand() *cobra.Command {

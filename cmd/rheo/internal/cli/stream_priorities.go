@@ -10,6 +10,17 @@ import (
 // The library passes a queue's limits on to its priorities. This file lets "rheo stream set" change the normal priority
 // alone, and says which priorities a change has left out.
 
+func (a *app) setLimits(ctx context.Context, c *connection, name string, change *rheo.StreamConfig) error {
+	stream, err := resolveForLimits(ctx, c.Client, name, change)
+	if err != nil {
+		return err
+	}
+	if err := a.ensureStream(ctx, c, stream.Name(), change, refuseMissing); err != nil {
+		return err
+	}
+	return a.notePriorityLimits(ctx, c.Client, name, change)
+}
+
 // resolveForLimits returns the stream whose limits a name stands for. For QUEUE:normal, it first makes the other priorities
 // keep their present values of the limits that are about to change.
 func resolveForLimits(ctx context.Context, client *rheo.Client, name string, change *rheo.StreamConfig) (*rheo.Stream, error) {

@@ -38,11 +38,14 @@ length(result)
 SELECT {:state}, metadata, args, COALESCE(progress, ''), CASE WHEN {:result_length} <= 65536 THEN result END, is_result_encoded
 FROM {table} {use PRIMARY} WHERE id IN ({list})
 
+-- name: whole
+{:state}, metadata, args, COALESCE(progress, ''), result, is_result_encoded
+
 -- name: find_whole
-SELECT {:state}, metadata, args, COALESCE(progress, ''), result, is_result_encoded FROM {table} {use PRIMARY} WHERE id IN ({list})
+SELECT {:whole} FROM {table} {use PRIMARY} WHERE id IN ({list})
 
 -- name: list_all
-SELECT {:state}, args, metadata, result, is_result_encoded, COALESCE(progress, '') FROM {table} {use in_status}
+SELECT {:whole} FROM {table} {use in_status}
 WHERE stream_id = $1 AND id <> '' AND consumer_group = $2
 
 -- name: lock
