@@ -37,7 +37,7 @@ type jobAction struct {
 var retryJobs = jobAction{
 	name: "retry-jobs", command: "jobs retry", verb: "Retry", past: "queued to run again",
 	explain: "A retried job loses its result and runs again, so it repeats its effects, such as sending an email. " +
-		"If retention has removed its event, the event is appended again for all of the stream's groups.",
+		"If it is older than the queue's retention, anything else that reads the queue gets it again too.",
 	none: "Only jobs that have finished can run again, unless they have been erased. " +
 		"A search by the status queued or retrying also takes the jobs that are waiting for a time.",
 	statuses: append([]jobs.Status{jobs.Queued, jobs.Retrying}, finishedStatuses...), plan: (*jobs.Admin).PlanRetry,

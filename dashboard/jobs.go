@@ -44,6 +44,7 @@ type jobsPage struct {
 	First, Next string
 	Hint        string // a likely reason why nothing matches
 	Hints       []hint
+	Overdue     []overdueRun
 	Command     string
 
 	Actions   []offer
@@ -163,6 +164,10 @@ func (v *view) listBacklogs(ctx context.Context, page *jobsPage) error {
 		}
 		return v.admin.Queues(ctx, page.Queue)
 	})
+	if err != nil {
+		return err
+	}
+	page.Overdue, err = v.findOverdue(ctx, page.Queue, queues)
 	queues = slices.DeleteFunc(slices.Clone(queues), func(q jobs.QueueInfo) bool {
 		return q.Backlog == 0 || page.Search.Group != "" && q.Priorities[0].Group.Name != page.Search.Group
 	})

@@ -125,3 +125,39 @@ func (v *view) serveRunPeriodic(ctx context.Context, w http.ResponseWriter, r *h
 		v.serveSuccess(w, r, t, message, "job", url.Values{"id": {id}})
 	}
 }
+
+// overdueRun is a run of a periodic job that has fallen due. The list of jobs lacks it until it starts.
+type overdueRun struct {
+	Name string
+	jobs.Occurrence
+}
+
+// findOverdue searches the queues' unfinished jobs for a live page, so it gives up if there are many of either.
+func (v *view) findOverdue(ctx context.Context, chosen string, queues []jobs.QueueInfo) (overdue []overdueRun, err error) {
+	const (
+		maxQueues = 5
+		maxRuns   = 5
+	)
+	var names []string
+	var unfinished int64
+	for i := range queues {
+		if n := queues[i].Backlog + queues[i].Delayed; n > 0 {
+			names = append(names, queues[i].Name)
+			unfinished += n
+		}
+	}
+	if len(names) == 0 || len(names) > maxQueues || unfinished > maxJobCount {
+		return nil, nil
+	}
+	all, err := share(ctx, v.Dashboard, "overdue "+chosen, func(ctx context.Context, _ []jobs.Periodic) ([]jobs.Periodic, error) {
+		return v.admin.Periodic(ctx, names...)
+	})
+	for i := range all {
+		for _, run := range []jobs.Occurrence{all[i].Last, all[i].Next} {
+			if run.Status == jobs.Queued && run.RunAt.Before(time.Now()) {
+				overdue = append(overdue, overdueRun{all[i].Name, run})
+			}
+		}
+	}
+	return takeFirst(overdue, maxRuns), err
+}

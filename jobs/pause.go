@@ -11,7 +11,9 @@ import (
 // or the given time has come. Pass the zero time for a pause without an end. The reason is required, and tells others why.
 //
 // A pause takes effect within five seconds. Running jobs finish, and you can still insert jobs. A priority that is added
-// meanwhile starts paused. After an error, some priorities may be paused, so call Pause again.
+// meanwhile starts paused, and an earlier pause of any priority is replaced.
+//
+// After an error, some priorities may be paused, so call Pause again.
 func (t *Table[X]) Pause(ctx context.Context, reason string, until time.Time) error {
 	err := t.queue.changeGroups(ctx, func(g *rheo.Group) error { return g.Pause(ctx, reason, until) })
 	return wrapError("pause the queue "+t.own.stream.Name(), err)

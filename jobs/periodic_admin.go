@@ -20,10 +20,10 @@ type Periodic struct {
 	Key      string   `json:"key"`
 	Type     string   `json:"type"`
 	Priority Priority `json:"priority"`
-	// Last is the latest run that has fallen due. It is zero if there has been none, or if its job has been removed. It doesn't
+	// Last is the latest run before Next. It is zero if there has been none, or if its job has been removed. It doesn't
 	// include the jobs from [Admin.RunPeriodic].
 	Last Occurrence `json:"last,omitzero"`
-	// Next is the scheduled run. If no process is running the queue when it falls due, it is also the last.
+	// Next is the scheduled run. It is overdue if no process has run the queue since it fell due.
 	Next Occurrence `json:"next"`
 }
 
@@ -187,7 +187,7 @@ func (s *schedule) describe(ctx context.Context, rowless []*jobtable.Row) (Perio
 	if err != nil {
 		return Periodic{}, err
 	}
-	for _, r := range append(slices.Clip(rowless), next) {
+	for _, r := range rowless {
 		if r.Key == next.Key && r.RunAt <= now.UnixMicro() && (last == nil || r.RunAt > last.RunAt) && r.IsOfSeries(next) {
 			last = r
 		}

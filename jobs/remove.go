@@ -51,7 +51,7 @@ func (q *queue) removeOld(ctx context.Context, age time.Duration) (removed int64
 			return removed, err
 		}
 	}
-	return removed, c.table.RemoveLeftoverKeys(ctx)
+	return removed, c.table.RemoveSomeFreeKeys(ctx)
 }
 
 // Some expired jobs have to stay, such as failed ones with dead letters. To keep them from costing anything much, a class

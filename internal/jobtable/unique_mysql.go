@@ -166,12 +166,33 @@ func (t *Table) removeFreeKeys(ctx context.Context) error {
 	}
 }
 
+// sampleKeys runs a statement on a random part of MySQL's second table.
+func (t *Table) sampleKeys(ctx context.Context, name string) ([]string, error) {
+	start := fmt.Sprintf("%016x", rand.Uint64()) // a key begins with a hash
+	return readValues[string](ctx, t, t.pool, name, start, ListSize/2)
+}
+
+// RemoveSomeFreeKeys is like RemoveLeftoverKeys, but also deletes the keys of finished jobs in one part of the table. Its cost
+// doesn't depend on the number of keys that the table's queues hold.
+func (t *Table) RemoveSomeFreeKeys(ctx context.Context) error {
+	if t.dialect != MySQL {
+		return nil
+	}
+	keys, err := t.sampleKeys(ctx, "list_nearby_free_keys")
+	if err == nil {
+		err = t.removeKeys(ctx, keys)
+	}
+	if err != nil {
+		return err
+	}
+	return t.RemoveLeftoverKeys(ctx)
+}
+
 // RemoveLeftoverKeys deletes keys that name no job, which a transaction leaves behind if it rolls back. It looks at a random
 // part of MySQL's second table, and at further ones for as long as it finds any.
 func (t *Table) RemoveLeftoverKeys(ctx context.Context) error {
 	for removed := int64(1); t.dialect == MySQL && removed > 0; {
-		start := fmt.Sprintf("%016x", rand.Uint64()) // a key begins with a hash
-		keys, err := readValues[string](ctx, t, t.pool, "list_leftover_keys", start, ListSize/2)
+		keys, err := t.sampleKeys(ctx, "list_leftover_keys")
 		if err != nil || len(keys) == 0 {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/diagnosis"
+	"github.com/rheo-go/rheo/internal/jobtable"
 	"github.com/rheo-go/rheo/internal/wording"
 )
 
@@ -107,6 +108,9 @@ func (q *Queue) reword(p *Priority, found diagnosis.Finding) diagnosis.Finding {
 	case f.Cause == diagnosis.Paused:
 		f.Detail = fmt.Sprintf("The reason is %.200q.", p.Group.Paused)
 		f.Command = q.Command("resume")
+		if len(q.selectPriorities(func(o *Priority) bool { return o.Group.Paused != "" && o.Group.Paused != p.Group.Paused })) > 0 {
+			f.Command.Args = []string{jobtable.NameClass(q.Name, string(p.Priority))} // the other pause has its own reason
+		}
 	case q.isStarved(p) && (isSlow || f.Cause == diagnosis.NotFetching || f.Cause == diagnosis.NoProgress):
 		f.Summary = "is short of workers"
 		f.Detail = "Jobs of other priorities are using the workers. " + q.DescribeWorkers()
@@ -144,6 +148,9 @@ func (q *Queue) describeJobs(cause diagnosis.Cause, priorities []*Priority) stri
 	}
 	if cause == diagnosis.DeadLetters {
 		return wording.CountVerb(failed, "job", "has", "have") + " failed."
+	}
+	if cause == diagnosis.Retrying || cause == diagnosis.SomeFailing || cause == diagnosis.OldEvent { // not the whole backlog
+		return ""
 	}
 	var sentences []string
 	if waiting > 0 {

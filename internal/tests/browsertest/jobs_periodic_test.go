@@ -57,3 +57,20 @@ func TestPeriodicJobs(t *testing.T) {
 	s.get("run-periodic?stream=mail&name=other").shows(http.StatusNotFound)
 	s.get("cancel-jobs?stream=mail").shows(http.StatusOK, "Cancel 1 job?")
 }
+
+func TestJobsPageNamesAnOverduePeriodicRun(t *testing.T) {
+	t.Parallel()
+	q := openQueue(t, "sqlite")
+	q.reopen("mail")
+	if err := q.table.Pause(t.Context(), "incident", time.Time{}); err != nil {
+		t.Fatal(err)
+	}
+	q.table.Repeat("digest", rheo.StartingNow(rheo.Every(1000*24*time.Hour)), exportType.New("", export{}))
+	stop := q.startWorkers()
+	await.Within(t, patience, "the first run to be added", func() bool {
+		all, _ := jobs.NewAdmin(q.client).Periodic(t.Context())
+		return len(all) == 1 && all[0].Last.Status == jobs.Queued
+	})
+	stop()
+	q.startSite().get("jobs").shows(http.StatusOK, "The periodic job digest has been waiting").follow("digest").shows(http.StatusOK, "incident")
+}

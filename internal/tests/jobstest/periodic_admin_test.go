@@ -103,7 +103,7 @@ func TestPeriodicJobShowsRunsWithoutARow(t *testing.T) {
 		stop()
 		expect(t, b.listPeriodic(), "digest  high: 00:03 cancelled, 01:00 queued")
 		passTime(time.Hour)
-		expect(t, b.listPeriodic(), "digest  high: 01:00 queued, 01:00 queued")
+		expect(t, b.listPeriodic(), "digest  high: 00:04 queued, 01:00 queued")
 	})
 }
 

@@ -2,7 +2,9 @@ package jobstest_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -329,5 +331,28 @@ func TestAttemptsAfterARetryAreMarked(t *testing.T) {
 		m.drain(routePlainly(succeed, succeed), nil)
 		attempts := m.record(id).Attempts
 		expect(b.t, fmt.Sprint(attempts[0].IsRerun, attempts[1].IsRerun), "false true")
+	})
+}
+
+// SQLite commits concurrent writes together, so a call that has lost its race must not fail the others.
+func TestRunNowThatLosesARaceFailsNoOtherWrite(t *testing.T) {
+	onDatabases(t, []string{"sqlite"}, func(b *testbed) {
+		m := b.openMailer()
+		inserted, err := m.InsertMany(b.t.Context(), slices.Repeat([]jobs.Request{tomorrow("")}, 20))
+		must(b.t, err)
+		var started atomic.Int64
+		var calls sync.WaitGroup
+		for _, job := range slices.Concat(inserted, inserted, inserted) {
+			calls.Go(func() {
+				isDue, err := m.RunNow(b.t.Context(), job.ID)
+				_, _, insertErr := b.Insert(b.t.Context(), Export.New("", ""), 0)
+				expect(b.t, errors.Join(err, insertErr), nil)
+				if isDue {
+					started.Add(1)
+				}
+			})
+		}
+		calls.Wait()
+		expect(b.t, started.Load(), 20)
 	})
 }

@@ -186,7 +186,7 @@ func (j *jobChange) run(ctx context.Context, args []string) error {
 		j.app.printNote("No %s job matches.", j.targets)
 		j.app.explainNoJobs(ctx, j.admin, j.filter)
 	case !isOneJob:
-		if err := j.confirmPlan(ctx, plan, j.describeScope(streams, named)); err != nil {
+		if err := j.confirmPlan(ctx, plan, j.describeScope(named)); err != nil {
 			return err
 		}
 	}
@@ -234,20 +234,27 @@ func (j *jobChange) notePeriodic(ctx context.Context, named []jobs.Record) {
 	}
 }
 
-// describeScope names the streams in which the plan has looked for jobs. streams has those of the selected queues.
-func (j *jobChange) describeScope(streams []string, named []jobs.Record) string {
+// describeScope names the queues in which the plan has looked for jobs.
+func (j *jobChange) describeScope(named []jobs.Record) string {
 	switch {
 	case len(j.filter.Streams) == 0:
-		return "all streams"
+		return "all queues"
 	case len(named) == 0:
-		return nameStreams(streams)
+		return nameQueues(j.filter.Streams)
 	}
 	var own []string
 	for i := range named {
 		own = append(own, named[i].Stream)
 	}
 	slices.Sort(own)
-	return nameStreams(slices.Compact(own))
+	return nameQueues(slices.Compact(own))
+}
+
+func nameQueues(names []string) string {
+	if len(names) == 1 {
+		return "queue " + names[0]
+	}
+	return "queues " + joinWithAnd(names)
 }
 
 // takeStream moves the first argument into the filter if it is a stream, and returns the others. A slash can't tell a

@@ -135,6 +135,7 @@ func TestWaitCoversPriorities(t *testing.T) {
 	low := q.insertEvent(jobs.WithPriority(exportJob.New("ada", exportArgs{Reject: "broken"}), jobs.Low), 0)
 	high := q.insertEvent(newMail("bob", jobs.High), 0)
 	q.refused(exitFailed, "", "wait", "mail", "--timeout", "100ms")
+	q.refused(exitFailed, "", "wait", "mail", "workers", time.Now().Format(time.RFC3339Nano), "--timeout", "100ms")
 	q.ok("wait", "mail:normal")
 	contains(t, q.run("wait", "mail", "workers", "0").stderr, "covers only the normal one")
 	q.drain()
@@ -187,10 +188,10 @@ func TestStreamSetCoversPriorities(t *testing.T) {
 	t.Parallel()
 	q := newSQLite(t).openMail()
 	for _, step := range []struct{ name, age, want, note string }{
-		{"mail", "2d", "[48h0m0s 48h0m0s 48h0m0s]", "also applies to mail:low"},
+		{"mail", "2d", "[48h0m0s 48h0m0s 48h0m0s]", "mail:low has these limits too"},
 		{"mail:low", "1d", "[48h0m0s 48h0m0s 24h0m0s]", ""},
 		{"mail", "3d", "[72h0m0s 72h0m0s 24h0m0s]", "mail:low keeps limits of its own"},
-		{"mail:normal", "1h", "[1h0m0s 72h0m0s 24h0m0s]", ""},
+		{"mail:normal", "1h", "[1h0m0s 72h0m0s 24h0m0s]", "mail:high keeps limits of its own"},
 	} {
 		contains(t, q.run("stream", "set", step.name, "--max-age", step.age).stderr, step.note)
 		var ages []time.Duration

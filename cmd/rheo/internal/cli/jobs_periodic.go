@@ -74,7 +74,7 @@ func (a *app) listPeriodic(ctx context.Context, c *connection, queues []string) 
 		p := &all[i]
 		last := "none"
 		if p.Last.ID != "" {
-			last = formatTime(p.Last.RunAt)
+			last = formatDuration(time.Since(p.Last.RunAt)) + " ago"
 		}
 		t.add(formatText(p.Queue), formatText(p.Name), formatText(wording.Key(p.Key)), last, string(p.Last.Status), describeNextRun(p.Next))
 	}
@@ -88,7 +88,7 @@ func describeNextRun(next jobs.Occurrence) string {
 	case next.RunAt.Before(time.Now()):
 		return "overdue"
 	}
-	return formatTime(next.RunAt)
+	return "in " + formatDuration(time.Until(next.RunAt))
 }
 
 func (a *app) runPeriodic(ctx context.Context, c *connection, queue, name, key string) error {

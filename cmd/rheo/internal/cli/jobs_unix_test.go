@@ -173,7 +173,7 @@ func TestManyJobsAreCountedFirst(t *testing.T) {
 		q.insert("ada", exportArgs{Reject: "no"})
 		q.insert("bob", exportArgs{})
 		q.work()
-		s.refused(exitUsage, "2 finished jobs in stream exports: 1 succeeded, 1 failed", "jobs", "retry", "exports", "--key", "ada")
+		s.refused(exitUsage, "2 finished jobs in queue exports: 1 succeeded, 1 failed", "jobs", "retry", "exports", "--key", "ada")
 		contains(s.t, s.answer("n\n", "jobs", "retry", "exports").stderr, "This runs 3 jobs again", "nothing has changed")
 		q.expectRuns()
 		contains(s.t, s.ok("jobs", "retry", "exports", "--key", "ada", "--group", "workers", "--confirm", "--json"),

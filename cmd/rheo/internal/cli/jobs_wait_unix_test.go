@@ -30,7 +30,7 @@ func TestPostponedJobRunsNow(t *testing.T) {
 	s.refused(exitFailed, "The job is due, but no worker", "jobs", "retry", "--id", first)
 	q.expectRuns("ada")
 
-	s.refused(exitUsage, "2 postponed jobs in stream exports: 2 queued", "jobs", "retry", "exports", "--status", "queued")
+	s.refused(exitUsage, "2 postponed jobs in queue exports: 2 queued", "jobs", "retry", "exports", "--status", "queued")
 	s.ok("jobs", "retry", "exports", "--status", "queued", "--confirm")
 	q.expectRuns("bob", "eve")
 	s.ok("jobs", "retry", first)

@@ -34,7 +34,7 @@ func (a *app) newGroupPauseCommand() *cobra.Command {
 				until = time.Now().Add(length)
 			}
 			if len(keys) == 0 {
-				return a.changePause(ctx, groups, func(_ int, g *rheo.Group) error { return g.Pause(ctx, reason, until) })
+				return a.changePause(ctx, groups, func(_ int, g *rheo.Group) error { return a.replacePause(ctx, g, reason, until) })
 			}
 			return a.changeKeys(ctx, c, groups, keys, describePauseEnd(reason, until), func(g *rheo.Group, key string) error {
 				return g.PauseKey(ctx, key, reason, until)
@@ -66,6 +66,24 @@ func (a *app) newGroupResumeCommand() *cobra.Command {
 	cmd.Long = resumeHelp
 	cmd.Flags().StringArrayVar(&keys, "key", nil, "resume only this `KEY`; you can repeat it")
 	return a.refuseEmptyFlags(cmd)
+}
+
+// replacePause pauses a group, and warns if that makes an earlier pause end sooner.
+func (a *app) replacePause(ctx context.Context, group *rheo.Group, reason string, until time.Time) error {
+	if until.IsZero() {
+		return group.Pause(ctx, reason, until)
+	}
+	before, err := group.Info(ctx)
+	if err != nil {
+		return err
+	}
+	if err := group.Pause(ctx, reason, until); err != nil {
+		return err
+	}
+	if before.Paused != "" && (before.PausedUntil.IsZero() || before.PausedUntil.After(until)) {
+		a.printNote("This replaces a longer pause of %s: %q", before.Stream, before.Paused)
+	}
+	return nil
 }
 
 // changeKeys pauses or resumes keys. state describes the result, as in "is not paused".

@@ -20,7 +20,8 @@ import (
 
 const queuesHelp = `Shows how each job queue is doing, or each priority of one queue.
 
-  BACKLOG  how many jobs are due but not running, including retries
+  BACKLOG  how many jobs have fallen due and are not running, including
+           those that are snoozed or waiting for a retry
   OLDEST   how long ago the oldest of them fell due
   RUNNING  how many jobs are running
   WORKERS  how many can run at once; a queue's priorities share them
@@ -56,6 +57,9 @@ func (a *app) judgeQueues(ctx context.Context, client *rheo.Client, names []stri
 	var infos []jobs.QueueInfo
 	groups, err := a.diagnoseGroups(ctx, client, func() (_ []rheo.GroupInfo, err error) {
 		infos, err = a.describeQueues(ctx, client, names, "")
+		if len(names) > 0 && len(infos) > 0 && infos[0].Name != names[0] {
+			return nil, usagef("%q is only one priority; name its queue, %q", names[0], infos[0].Name)
+		}
 		return queuehealth.ListGroups(infos), err
 	})
 	if err != nil {
@@ -127,7 +131,9 @@ func (a *app) printQueueProblems(queues []queuehealth.Queue) (err error) {
 }
 
 const queuesPauseHelp = `Stops a queue's jobs from starting, whatever their priority and in all
-processes. Running jobs finish, and programs can still insert jobs.`
+processes. Running jobs finish, and programs can still insert jobs. For one
+priority, write mail:high, mail:normal or mail:low. A pause replaces any
+earlier one.`
 
 const queueGroupUsage = "choose by this `NAME` among queues that share a name"
 
@@ -140,7 +146,7 @@ func (a *app) newQueuesPauseCommand() *cobra.Command {
 			if length > 0 {
 				until = time.Now().Add(length)
 			}
-			return a.changeQueuePause(ctx, args, group, func(g *rheo.Group) error { return g.Pause(ctx, reason, until) })
+			return a.changeQueuePause(ctx, args, group, func(g *rheo.Group) error { return a.replacePause(ctx, g, reason, until) })
 		})
 	cmd.Long = queuesPauseHelp
 	cmd.Example = `  rheo queues pause mail --reason 'the provider is down' --for 2h`
@@ -167,7 +173,13 @@ func (a *app) changeQueuePause(ctx context.Context, args []string, group string,
 			return err
 		}
 		for i := range before {
-			if err := queuehealth.ChangeGroups(ctx, c.Stream(args[0]).Group(before[i].Priorities[0].Group.Name), change); err != nil {
+			first := &before[i].Priorities[0].Group
+			if before[i].Name == args[0] {
+				err = queuehealth.ChangeGroups(ctx, c.Stream(args[0]).Group(first.Name), change)
+			} else { // the name is that of one priority
+				err = change(c.Stream(first.Stream).Group(first.Name))
+			}
+			if err != nil {
 				return err
 			}
 		}
@@ -179,7 +191,7 @@ func (a *app) changeQueuePause(ctx context.Context, args []string, group string,
 				state = describePauseEnd(q.Paused, q.PausedUntil)
 			}
 			counts := countOf(q.Backlog, "job") + " waiting, " + formatNumber(q.Running) + " running"
-			err = errors.Join(err, a.printResult(q, "queue %s %s\n%s", q.Name, state, counts))
+			err = errors.Join(err, a.printResult(q, "queue %s %s\n%s", args[0], state, counts))
 		}
 		return err
 	})
@@ -192,15 +204,12 @@ func (a *app) describeQueues(ctx context.Context, client *rheo.Client, args []st
 		return infos, err
 	}
 	infos = slices.DeleteFunc(infos, func(q jobs.QueueInfo) bool { return group != "" && q.Priorities[0].Group.Name != group })
-	switch {
-	case len(infos) == 0: // not ErrNotFound, whose explanation would advise creating a stream
+	if len(infos) == 0 { // not ErrNotFound, whose explanation would advise creating a stream
 		name := args[0]
 		if group != "" {
 			name += " (" + group + ")"
 		}
 		return nil, withAdvice(fmt.Errorf("there is no queue %q", name), "To list the queues:\n  %s", a.formatCommand("queues"))
-	case infos[0].Name != args[0]:
-		return nil, usagef("%q is only one priority; name its queue, %q", args[0], infos[0].Name)
 	}
 	return infos, nil
 }

@@ -45,7 +45,10 @@ func TestQueues(t *testing.T) {
 	if info.Backlog != 2 || info.Delayed != 1 || info.Paused != "" || len(info.Priorities) != 3 {
 		t.Errorf("got %+v", info)
 	}
-	s.refused(exitUsage, `name its queue, "mail"`, "queues", "pause", "mail:low")
+	contains(t, s.ok("queues", "pause", "mail:normal", "--reason", "other"), "queue mail:normal is paused")
+	expect(s.ok("queues"), `^mail +2 .* normal,low$`, `queues resume mail:low$`)
+	contains(t, s.run("queues", "pause", "mail", "--for", "1h").stderr, "replaces a longer pause of mail:low")
+	s.refused(exitUsage, `name its queue, "mail"`, "queues", "mail:low")
 	s.refused(1, `there is no queue "post"`, "queues", "post")
 
 	s.openQueueOf("-odd one", "first")

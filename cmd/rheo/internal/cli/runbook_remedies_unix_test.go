@@ -510,4 +510,5 @@ func answerTicketAboutJob(r *reader) {
 	contains(r.t, r.run("rheo jobs cancel"), "2 queued")
 	q.expectRuns()
 	q.expectStatus(jobs.Cancelled, unwanted...)
+	contains(r.t, r.run("rheo jobs periodic"), "no periodic jobs")
 }

@@ -62,7 +62,8 @@ func (a *app) newStreamSetCommand() *cobra.Command {
 	})
 	cmd.Long = `Changes the limits of an existing stream. Limits that you omit stay as
 they are. The name of a job queue covers each priority that has not been given
-that limit by its own name, such as mail:high or mail:normal.
+that limit by its own name, such as mail:high. The normal priority always has
+the queue's limits, so mail:normal makes the others keep their present ones.
 
 ` + limitsHelp + "\n\n" + revisionHelp
 	cmd.Example = `  rheo stream set orders --max-age 30d

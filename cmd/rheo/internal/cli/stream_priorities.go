@@ -18,7 +18,7 @@ func (a *app) setLimits(ctx context.Context, c *connection, name string, change 
 	if err := a.ensureStream(ctx, c, stream.Name(), change, refuseMissing); err != nil {
 		return err
 	}
-	return a.notePriorityLimits(ctx, c.Client, name, change)
+	return a.notePriorityLimits(ctx, c.Client, stream.Name(), change)
 }
 
 // resolveForLimits returns the stream whose limits a name stands for. For QUEUE:normal, it first makes the other priorities
@@ -59,7 +59,7 @@ func selectLimits(config, change *rheo.StreamConfig) *rheo.StreamConfig {
 	return selected
 }
 
-// notePriorityLimits says which of the priorities that a name covers have the limits that it was given.
+// notePriorityLimits says which of a queue's priorities have the limits that it was given.
 func (a *app) notePriorityLimits(ctx context.Context, client *rheo.Client, name string, change *rheo.StreamConfig) error {
 	streams, err := resolveStreams(ctx, client, name)
 	if err != nil {
@@ -71,7 +71,7 @@ func (a *app) notePriorityLimits(ctx context.Context, client *rheo.Client, name 
 			return err
 		}
 		if *selectLimits(&info.Config, change) == *selectLimits(change, change) {
-			a.printNote("This also applies to %s.", stream.Name())
+			a.printNote("%s has these limits too.", stream.Name())
 		} else {
 			a.printNote("%s keeps limits of its own. To change them, name it instead of the queue.", stream.Name())
 		}

@@ -28,8 +28,8 @@ will be done. If --timeout expires, the exit code is 1, and the message says
 what the group is still waiting for.
 
 ` + queueHelp + `
-A position other than "end" covers only one priority. A job that is added later
-does not prolong the wait, even if it is the last job of a batch.
+A position with sequence numbers covers only one priority. A job that is added
+later does not prolong the wait, even if it is the last job of a batch.
 
 ` + positionHelp
 
@@ -50,7 +50,7 @@ func (a *app) newWaitCommand() *cobra.Command {
 				return err
 			}
 			return a.withStore(ctx, func(c *connection) error {
-				groups, err := a.resolveGroups(ctx, c.Client, args, r.position != rheo.End)
+				groups, err := a.resolveGroups(ctx, c.Client, args, len(args) == 3 && sequences.MatchString(strings.TrimSpace(args[2])))
 				if err != nil {
 					return err
 				}

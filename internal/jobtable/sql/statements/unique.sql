@@ -69,12 +69,18 @@ INSERT INTO {keys} (unique_key, job_id) VALUES {rows} ON DUPLICATE KEY UPDATE jo
 SELECT k.unique_key FROM {keys} k LEFT JOIN {table} j ON j.id = k.job_id
 WHERE k.unique_key > $1 AND j.unique_key IS NULL ORDER BY k.unique_key LIMIT $2
 
--- name: list_leftover_keys
+-- name: nearby_keys
 -- Looks at $2 keys on each side of $1.
 SELECT k.unique_key FROM (
     (SELECT * FROM {keys} WHERE unique_key >= $1 ORDER BY unique_key LIMIT $2)
     UNION ALL (SELECT * FROM {keys} WHERE unique_key < $1 ORDER BY unique_key DESC LIMIT $2)
-) k LEFT JOIN {table} j {use PRIMARY} ON j.id = k.job_id WHERE j.id IS NULL
+) k LEFT JOIN {table} j {use PRIMARY} ON j.id = k.job_id
+
+-- name: list_leftover_keys
+{:nearby_keys} WHERE j.id IS NULL
+
+-- name: list_nearby_free_keys
+{:nearby_keys} WHERE j.unique_key IS NULL
 
 -- name: lock_unused_keys
 -- The key of an open transaction looks left over, too.
