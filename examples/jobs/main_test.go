@@ -88,9 +88,9 @@ func TestTwoQueues(t *testing.T) {
 	ended := make(chan error)
 	go func() { ended <- runWorkers(ctx, videos, mail) }()
 	await.Until(t, "both jobs have succeeded", func() bool {
-		list, err := videos.List(ctx, jobs.Succeeded, 100)
+		counts, err := jobs.NewAdmin(client).Count(ctx, jobs.Filter{}, 0)
 		must(t, err)
-		return len(list) == 2
+		return counts[jobs.Succeeded] == 2
 	})
 	stop()
 	must(t, <-ended)
