@@ -77,7 +77,7 @@ type StreamInfo struct {
 	RemovedLimits []string `json:"removed_limits,omitempty"`
 	// InheritedLimits names the limits that nobody has chosen for this stream. A job queue has them from jobs.Open, and its
 	// priorities from the queue. Setting one with [Client.EnsureStream] makes it the stream's own, and needs no Revision even
-	// to lower it, unless an earlier release has created the stream.
+	// to lower it, unless the stream is a priority from an earlier release or a copy.
 	InheritedLimits []string `json:"inherited_limits,omitempty"`
 	// JobTables lists the tables in which package jobs keeps this stream's jobs. It is empty if the stream has none.
 	JobTables []JobTable `json:"job_tables,omitempty"`

@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,11 +48,14 @@ func (q *queue) prepareJob(request *Request, batchID string) (job *newJob, err e
 			"to run a job once for each ID, pass the event to the stream's Append or Schedule", request.Event.ID)
 	}
 	now := time.Now()
-	job = &newJob{batchID: batchID, runAt: now, dueAt: cmp.Or(request.At, now), isDelayed: request.At.After(now), hasTime: !request.Event.Timestamp.IsZero()}
+	job = &newJob{batchID: batchID, runAt: now, dueAt: request.At, isDelayed: request.At.After(now), hasTime: !request.Event.Timestamp.IsZero()}
 	job.event = withEntry(request.Event, batchEntry, batchID) // the user may have copied a member's metadata
 	job.class, err = q.choose(&job.event)
 	if err != nil {
 		return nil, err
+	}
+	if request.At.IsZero() {
+		job.dueAt = now
 	}
 	if job.isDelayed {
 		job.runAt = request.At

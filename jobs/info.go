@@ -38,6 +38,7 @@ type PriorityInfo struct {
 }
 
 // Counts says how much work there is. It includes appended and periodic jobs, and leaves out cancelled ones.
+// An erased job can count until a worker has passed it.
 type Counts struct {
 	// Backlog is the number of jobs that have fallen due and are neither running nor finished. That includes those that
 	// are waiting for a retry or are snoozed.

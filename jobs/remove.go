@@ -31,7 +31,7 @@ func (q *queue) removeOld(ctx context.Context, age time.Duration) (removed int64
 	before := time.Now().Add(-age)
 	c := q.byPriority[Normal]
 	sources, err := q.listSources(ctx)
-	if err != nil {
+	if err != nil || len(sources) == 0 {
 		return 0, err
 	}
 	groups, err := c.stream.Groups(ctx)

@@ -266,18 +266,15 @@ func (c *copier) finish(ctx context.Context) error {
 	config := withRemovedLimits(&c.source)
 	config.Partitions = c.target.Config.Partitions
 	config.IndexKeys = c.target.Config.IndexKeys
-	config, err := c.copyInheritedLimits(ctx, config)
-	if err != nil {
-		return err
-	}
 	// Apply the limits with revision 0 first, to force the update. An operator may have changed them since the last run
 	// without raising the revision.
 	for _, revision := range []int{0, config.Revision} {
 		config.Revision = revision
-		if err := c.to.store.EnsureStream(changes.WithRole(ctx, changes.Operator), c.to.name, config); err != nil {
+		if err := c.to.store.EnsureStream(changes.WithRole(c.withInheritance(ctx), changes.Operator), c.to.name, config); err != nil {
 			return err
 		}
 	}
+	var err error
 	if c.journal.last.Finished, err = c.to.digestProgress(ctx); err != nil {
 		return err
 	}
@@ -287,50 +284,21 @@ func (c *copier) finish(ctx context.Context) error {
 	return c.releaseSource(ctx, c.target.ID)
 }
 
-// copyInheritedLimits lets the target inherit what the source inherits, and returns the settings that remain to be set.
-func (c *copier) copyInheritedLimits(ctx context.Context, config rheo.StreamConfig) (rheo.StreamConfig, error) {
-	if len(c.source.InheritedLimits) == 0 {
-		return config, nil
-	}
-	inherited := config
-	inherited.Revision = 0
-	if err := c.to.store.EnsureStream(changes.WithRole(ctx, changes.Parent), c.to.name, inherited); err != nil {
-		return config, err
-	}
-	target, err := c.to.readInfo(ctx) // one that existed before may inherit nothing
-	for _, name := range c.source.InheritedLimits {
-		if slices.Contains(target.InheritedLimits, name) {
-			setLimit(&config, name, 0)
-		}
-	}
-	return config, err
-}
-
 // withRemovedLimits returns the stream's settings with its removals spelled out, so that a restart doesn't restore a
 // removed limit in the target either.
 func withRemovedLimits(stream *rheo.StreamInfo) rheo.StreamConfig {
 	config := stream.Config
 	for _, name := range stream.RemovedLimits {
-		setLimit(&config, name, -1)
-	}
-	isOfPriority := func(table rheo.JobTable) bool { return table.ClassOf != "" }
-	if slices.ContainsFunc(stream.JobTables, isOfPriority) { // which would otherwise inherit the limits that it lacks
-		config.MaxAge = cmp.Or(config.MaxAge, -1)
-		config.MaxEvents = cmp.Or(config.MaxEvents, -1)
-		config.AbandonedAfter = cmp.Or(config.AbandonedAfter, -1)
+		switch name {
+		case "MaxAge":
+			config.MaxAge = -1
+		case "MaxEvents":
+			config.MaxEvents = -1
+		case "AbandonedAfter":
+			config.AbandonedAfter = -1
+		}
 	}
 	return config
-}
-
-func setLimit(config *rheo.StreamConfig, name string, value int64) {
-	switch name {
-	case "MaxAge":
-		config.MaxAge = time.Duration(value)
-	case "MaxEvents":
-		config.MaxEvents = value
-	case "AbandonedAfter":
-		config.AbandonedAfter = time.Duration(value)
-	}
 }
 
 // copyEvents copies events in rounds until it reaches c.source.Last in every partition.

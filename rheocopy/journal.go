@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/rheo-go/rheo"
-	"github.com/rheo-go/rheo/internal/changes"
 	"github.com/rheo-go/rheo/store"
 )
 
@@ -136,6 +135,9 @@ func (c *copier) open(ctx context.Context) (err error) {
 	if c.source, err = c.from.readInfo(ctx); err != nil {
 		return err
 	}
+	if err := c.settleInheritance(ctx); err != nil {
+		return err
+	}
 	config := rheo.StreamConfig{Partitions: c.options.Partitions}
 	if _, err := c.to.readInfo(ctx); errors.Is(err, rheo.ErrNotFound) {
 		config.IndexKeys = c.source.Config.IndexKeys
@@ -146,11 +148,7 @@ func (c *copier) open(ctx context.Context) (err error) {
 		return err
 	}
 	c.mayHaveWritten = true
-	creating := ctx
-	if len(c.source.InheritedLimits) > 0 {
-		creating = changes.WithRole(ctx, changes.Parent)
-	}
-	if _, err := c.to.client.EnsureStream(creating, c.to.name, &config); err != nil {
+	if _, err := c.to.client.EnsureStream(ctx, c.to.name, &config); err != nil {
 		return errors.Unwrap(err)
 	}
 	if err := c.loadJournal(ctx); err != nil {

@@ -12,7 +12,7 @@ type GroupID struct{ StreamID, Group string }
 // Tally is what the rows add to a group's counts of events.
 type Tally struct {
 	Running int64
-	// These count the cancelled jobs whose events have yet to be skipped, by whether they have fallen due.
+	// These count the cancelled jobs whose events have yet to be skipped, by whether they have fallen due. They leave out erased ones.
 	CancelledDue, CancelledLater int64
 	// EarliestDue is when the oldest job that is queued or retrying fell due. It is zero if none has.
 	EarliestDue time.Time

@@ -1,6 +1,8 @@
 package settings
 
 import (
+	"slices"
+
 	"github.com/rheo-go/rheo"
 	"github.com/rheo-go/rheo/internal/changes"
 )
@@ -12,9 +14,17 @@ import (
 // inheritance records the limits that a stream inherits.
 type inheritance struct {
 	limitSet
-	// IsInferred is true for a priority from an earlier release, which ignored a program that asked for less. It must go on
-	// doing so, or the upgrade would shorten the retention.
-	IsInferred bool `json:"inferred,omitempty"`
+	// NeedsRevision is true for a priority from an earlier release or a copy, which may have been ignoring a program that asks
+	// for less. It must go on doing so, or the upgrade or the move would shorten the retention.
+	NeedsRevision bool `json:"needs_revision,omitempty"`
+}
+
+func newInheritance(given *changes.Inheritance) *inheritance {
+	return &inheritance{NeedsRevision: given.NeedsRevision, limitSet: limitSet{
+		MaxAge:         slices.Contains(given.Limits, "MaxAge"),
+		MaxEvents:      slices.Contains(given.Limits, "MaxEvents"),
+		AbandonedAfter: slices.Contains(given.Limits, "AbandonedAfter"),
+	}}
 }
 
 // limits returns none if the receiver is nil.
@@ -27,7 +37,7 @@ func (i *inheritance) limits() limitSet {
 
 // lowerable returns the limits that even a program without a revision may lower.
 func (i *inheritance) lowerable() limitSet {
-	if i == nil || i.IsInferred {
+	if i == nil || i.NeedsRevision {
 		return limitSet{}
 	}
 	return i.limitSet
@@ -44,7 +54,7 @@ func (s Stream) findInherited(wanted *rheo.StreamConfig, caller string) *inherit
 		return new(inheritance)
 	}
 	isLonger := wanted.MaxAge < 0 || wanted.MaxAge > s.MaxAge
-	return &inheritance{IsInferred: true, limitSet: limitSet{
+	return &inheritance{NeedsRevision: true, limitSet: limitSet{
 		MaxAge:         s.MaxAge == max(wanted.MaxAge, 0) || s.MaxAge == changes.DefaultQueueMaxAge && isLonger,
 		MaxEvents:      s.MaxEvents == max(wanted.MaxEvents, 0),
 		AbandonedAfter: s.AbandonedAfter == max(wanted.AbandonedAfter, 0),
@@ -81,7 +91,7 @@ func (s Stream) inheritedAfter(wanted *rheo.StreamConfig, caller string) *inheri
 	if s.inherited == nil || caller == changes.Parent || isIgnored {
 		return s.inherited
 	}
-	return &inheritance{IsInferred: s.inherited.IsInferred, limitSet: limitSet{
+	return &inheritance{NeedsRevision: s.inherited.NeedsRevision, limitSet: limitSet{
 		MaxAge:         s.inherited.MaxAge && wanted.MaxAge == 0,
 		MaxEvents:      s.inherited.MaxEvents && wanted.MaxEvents == 0,
 		AbandonedAfter: s.inherited.AbandonedAfter && wanted.AbandonedAfter == 0,

@@ -84,6 +84,9 @@ func (s Stream) Ensure(ctx context.Context, wanted rheo.StreamConfig) (Stream, e
 	trace.Report(changes.Result[rheo.StreamConfig]{Before: s.StreamConfig, After: config})
 	removed := s.removedAfter(&config, &wanted, caller)
 	s.inherited = s.inheritedAfter(&wanted, caller)
+	if given := changes.FindInheritance(ctx); given != nil {
+		s.inherited = newInheritance(given)
+	}
 	if config == s.StreamConfig && removed == s.removed && reflect.DeepEqual(s.inherited, stored.inherited) {
 		return stored, nil
 	}

@@ -25,7 +25,7 @@ func TestRunRetryingJobNow(t *testing.T) {
 	b := newTab(t, q.startSite().url, darkPhone)
 	b.open(jobPath(id))
 	b.see("The job is waiting for its next attempt. It waits until", "First due", "Priority")
-	b.waitFor(`document.querySelector('a[href="queue?name=shop"]') !== null`)
+	b.waitFor(`document.querySelector('a[href="queue?name=shop&group=workers"]') !== null`)
 	b.checkPage("job-retrying")
 
 	must(t, q.table.Pause(t.Context(), "<b>incident</b>", time.Time{}))

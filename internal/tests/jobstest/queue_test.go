@@ -145,7 +145,7 @@ func TestInfoCountsEveryPriorityWithoutCancelledJobs(t *testing.T) {
 		delayed, err := m.InsertMany(t.Context(), []jobs.Request{tomorrow("a"), tomorrow("b")})
 		must(t, err)
 		m.cancel(delayed[0].ID)
-		_, err = m.InsertMany(t.Context(), []jobs.Request{tomorrow("erased"), {Event: Export.New("erased", "")}})
+		_, err = m.InsertMany(t.Context(), []jobs.Request{tomorrow("erased")})
 		must(t, err)
 		_, err = m.Stream().EraseKeys(t.Context(), "erased")
 		must(t, err)
@@ -174,6 +174,8 @@ func TestRemoveOldTakesTheJobsOfADeletedGroup(t *testing.T) {
 		expect(b.t, b.removeOld(0), 0)
 		must(b.t, former.group.Delete(b.t.Context()))
 		expect(b.t, b.removeOld(0), 1)
+		must(b.t, b.Stream().Delete(b.t.Context()))
+		expect(b.t, b.removeOld(0), 0)
 	})
 }
 

@@ -157,10 +157,14 @@ func TestMovedQueueKeepsWhatItInherits(t *testing.T) {
 func TestMoveOfAReleasedQueueShortensNothing(t *testing.T) {
 	onAnyDatabase(t, func(b *testbed) {
 		target := b.newTarget()
-		m := newMove(b, target.openStore(), jobs.High)
-		b.storeAsReleased("mail", 1, false)
+		m := newMove(b, target.openStore(), jobs.High, jobs.Low)
+		b.storeAsReleased("mail", 7, false)
 		b.storeAsReleased("mail:high", 0, false)
-		m.finish("mail", "mail:high")
-		expect(b.t, target.openMailer(jobs.High).describeDays(), "[0 1]")
+		b.storeAsReleased("mail:low", 7, false)
+		m.finish("mail", "mail:high", "mail:low")
+		moved := target.openMailer(jobs.High, jobs.Low)
+		moved.keep("mail:low", rheo.StreamConfig{MaxAge: day})
+		expect(b.t, moved.describeDays(), "[0 7 7]")
+		expect(b.t, moved.reopen("mail", 90*day).describeDays(), "[0 90 90]")
 	})
 }

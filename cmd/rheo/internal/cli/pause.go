@@ -81,7 +81,7 @@ func (a *app) replacePause(ctx context.Context, group *rheo.Group, reason string
 		return err
 	}
 	if before.Paused != "" && (before.PausedUntil.IsZero() || before.PausedUntil.After(until)) {
-		a.printNote("This replaces a longer pause of %s: %q", before.Stream, before.Paused)
+		a.printNote("This replaces a longer pause of %s: %q", nameAlone(ctx, group)[0], before.Paused)
 	}
 	return nil
 }

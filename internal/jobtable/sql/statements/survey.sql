@@ -52,7 +52,7 @@ stream_id = s.id AND consumer_group = $2
 SELECT s.id,
     (SELECT count(*) FROM {table} {use in_status} WHERE {:of_group} AND status = 'running' AND id <> ''),
     (SELECT count(*) FROM {table} {use cancelled} WHERE {:of_group} AND cancel_requested = TRUE AND status = 'cancelled' AND run_at <= $3
-        AND (args <> '' OR event_time <= run_at)), -- a job that was erased during its delay has no event left
+        AND args <> ''), -- an erased job may have no event left, and counting it would hide another
     (SELECT count(*) FROM {table} {use cancelled} WHERE {:of_group} AND cancel_requested = TRUE AND status = 'cancelled' AND run_at > $3),
     (SELECT run_at FROM {table} {use in_status} WHERE {:of_group} AND status = 'queued' AND id <> '' AND run_at <= $3 {:by_run_at} LIMIT 1),
     (SELECT run_at FROM {table} {use in_status} WHERE {:of_group} AND status = 'retrying' AND id <> '' AND run_at <= $3 {:by_run_at} LIMIT 1)
