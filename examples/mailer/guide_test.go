@@ -141,7 +141,7 @@ func TestSignUpInsertsJobs(t *testing.T) {
 	must(t, err)
 	tx, err := db.BeginTx(t.Context(), nil)
 	must(t, err)
-	defer tx.Rollback()
+	defer func() { _ = tx.Rollback() }()
 
 	must(t, signUp(t.Context(), tx, mail, "bob", Message{To: "bob@example.org"}))
 

@@ -89,10 +89,11 @@ func TestVerdicts(t *testing.T) {
 		"failed jobs":   {normal: load{failure: "group events"}, low: load{failure: "group events"}, want: []string{"2 jobs have failed", "group events"}},
 	} {
 		q := judge(test.normal, test.low)
-		text := q.Summary() + " " + q.VerdictText + " " + q.DescribeWorkers()
+		parts := []string{q.Summary(), q.VerdictText, q.DescribeWorkers()}
 		for _, p := range q.Problems {
-			text += fmt.Sprint(" ", p.Summary, p.Detail, p.Error, p.Advice, p.Command)
+			parts = append(parts, fmt.Sprint(p.Summary, p.Detail, p.Error, p.Advice, p.Command))
 		}
+		text := strings.Join(parts, " ")
 		for _, want := range test.want {
 			if q.Verdict != test.verdict || !strings.Contains(text, want) {
 				t.Errorf("%s: got the verdict %q and %q, want %q and %q", name, q.Verdict, text, test.verdict, want)

@@ -42,11 +42,11 @@ func TestListRunAndStopPeriodicJobs(t *testing.T) {
 		list := func() string {
 			all, err := b.admin().Periodic(ctx)
 			must(t, err)
-			var text string
+			var text strings.Builder
 			for _, p := range all {
-				text += fmt.Sprintln(p.Queue, p.Name, p.Key, p.Priority, p.Last.Status, p.Next.RunAt.Sub(next).Abs() < time.Millisecond)
+				fmt.Fprintln(&text, p.Queue, p.Name, p.Key, p.Priority, p.Last.Status, p.Next.RunAt.Sub(next).Abs() < time.Millisecond)
 			}
-			return text
+			return text.String()
 		}
 		const want = "mail digest ada high succeeded true\nmail digest bob normal succeeded true\nmail tidy  normal  true\n"
 		waitFor(t, want, list)

@@ -185,8 +185,8 @@ func TestJobThatIsInsertedLateKeepsItsPeriod(t *testing.T) {
 		daily := jobs.UniquePer(Export.New("alice", ""), day)
 		now := time.Now()
 		var areNew []bool
-		for _, days := range []time.Duration{2, 1, 0, 1} {
-			_, isNew, err := m.InsertAt(b.t.Context(), daily, now.Add(-days*day))
+		for _, age := range []time.Duration{2 * day, day, 0, day} {
+			_, isNew, err := m.InsertAt(b.t.Context(), daily, now.Add(-age))
 			must(b.t, err)
 			areNew = append(areNew, isNew)
 		}

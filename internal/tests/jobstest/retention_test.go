@@ -96,13 +96,13 @@ func TestRetentionInRandomSteps(t *testing.T) {
 }
 
 // storeAsReleased gives a stream an age as the last release stored it.
-func (b *testbed) storeAsReleased(stream string, days time.Duration, wasChanged bool) {
+func (b *testbed) storeAsReleased(stream string, days int, wasChanged bool) {
 	b.t.Helper()
 	rewrite := func(document string) string {
 		var fields map[string]json.RawMessage
 		must(b.t, json.Unmarshal([]byte(document), &fields))
 		delete(fields, "inherited_limits")
-		fields["max_age"] = fmt.Append(nil, int64(days*day))
+		fields["max_age"] = fmt.Append(nil, int64(time.Duration(days)*day))
 		if wasChanged {
 			fields["last_change"] = json.RawMessage(`{"process":"operator"}`)
 		}
@@ -129,9 +129,9 @@ func TestUpgradeShortensNoRetention(t *testing.T) {
 		for i, c := range cases {
 			name := fmt.Sprint("tenant-", i)
 			m := first.reopen(name, 0)
-			b.storeAsReleased(name, time.Duration(c.queue), false)
-			b.storeAsReleased(name+":high", time.Duration(c.priorities), false)
-			b.storeAsReleased(name+":low", time.Duration(c.priorities), true)
+			b.storeAsReleased(name, c.queue, false)
+			b.storeAsReleased(name+":high", c.priorities, false)
+			b.storeAsReleased(name+":low", c.priorities, true)
 			m.reopen(name, 0)
 			m.keep(name, rheo.StreamConfig{MaxAge: time.Duration(c.program) * day})
 			m.keep(name+":high", rheo.StreamConfig{MaxAge: time.Duration(c.program) * day})

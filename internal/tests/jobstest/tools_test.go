@@ -70,13 +70,22 @@ func TestRequireInsertedSaysWhatTheQueueHas(t *testing.T) {
 		m := b.openMailer()
 		b.newQueue("mail", "others", nil, nil, nil).insertNew("of another group")
 		b.newQueue("mail:low", "workers", nil, nil, nil).insertNew("of a queue with a similar name")
-		requireExport := func(tb testing.TB) { rheotest.RequireInserted(tb, m.Table, Export) }
+		requireExport := func(tb testing.TB) {
+			tb.Helper()
+			rheotest.RequireInserted(tb, m.Table, Export)
+		}
 		expectText(t, failureOf(t, requireExport), "The queue is empty.\nIf the job is in a transaction")
 
 		b.openMailer(jobs.High).add(jobs.WithPriority(Export.New("alice", "orders"), jobs.High))
-		requireImport := func(tb testing.TB) { rheotest.RequireInserted(tb, m.Table, Import) }
+		requireImport := func(tb testing.TB) {
+			tb.Helper()
+			rheotest.RequireInserted(tb, m.Table, Import)
+		}
 		expectText(t, failureOf(t, requireImport), `type "export", key "alice", high priority, queued, due `)
-		requireAppended := func(tb testing.TB) { rheotest.RequireAppended(tb, m.Stream(), rheo.Filter{Keys: []string{"alice"}}) }
+		requireAppended := func(tb testing.TB) {
+			tb.Helper()
+			rheotest.RequireAppended(tb, m.Stream(), rheo.Filter{Keys: []string{"alice"}})
+		}
 		expectText(t, failureOf(t, requireAppended), "use RequireInserted")
 
 		m.add(Export.New("bob", "users"))

@@ -309,14 +309,16 @@ func TestRunNowAJobThatTheBreakerHasDeferred(t *testing.T) {
 		}, succeed), nil)()
 		passTime(40 * time.Second)
 		for _, id := range ids {
-			if w := m.record(id).Wait; w != nil && w.Cause == jobs.WaitBreaker && w.CanRunNow && time.Until(w.Until) > 20*time.Second {
-				expectText(t, w.Text, "circuit breaker lets only a few such jobs through, as they fail: "+errBusy.Error())
-				fixed.Store(id)
-				expect(t, m.runNow(id), true)
-				passTime(15 * time.Second)
-				expect(t, m.job(id).Status, jobs.Succeeded)
-				return
+			w := m.record(id).Wait
+			if w == nil || w.Cause != jobs.WaitBreaker || !w.CanRunNow || time.Until(w.Until) <= 20*time.Second {
+				continue
 			}
+			expectText(t, w.Text, "circuit breaker lets only a few such jobs through, as they fail: "+errBusy.Error())
+			fixed.Store(id)
+			expect(t, m.runNow(id), true)
+			passTime(15 * time.Second)
+			expect(t, m.job(id).Status, jobs.Succeeded)
+			return
 		}
 		t.Error("the circuit breaker has deferred no job")
 	})
