@@ -17,13 +17,23 @@ func (s *Stream) ensureWithPriorities(ctx context.Context, config *StreamConfig)
 	if !hasLimits || s.checkCall(ctx) != nil || s.client.store.findJobPool() == nil {
 		return s.ensureExists(ctx, config)
 	}
+	before, err := s.client.readStreams(ctx, s.name)
+	if err != nil {
+		return err
+	}
+	if len(before) == 0 || len(before[0].JobTables) == 0 {
+		return s.ensureExists(ctx, config)
+	}
 	if err := s.passOnLimits(ctx); err != nil {
 		return err
 	}
 	if err := s.ensureExists(ctx, config); err != nil {
 		return err
 	}
-	return s.passOnLimits(ctx)
+	if err := s.passOnLimits(ctx); err != nil {
+		return fmt.Errorf("%w: the queue has the limits, but its priorities may not, so try again: %w", ErrAmbiguous, err)
+	}
+	return nil
 }
 
 // passOnLimits gives the stream's limits to those of its priorities that inherit them. It repeats that if the limits have

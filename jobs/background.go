@@ -47,7 +47,7 @@ func (b *background) join(ctx context.Context, c *companion) {
 	if len(b.members) == 0 {
 		b.loops = []*loop{
 			{interval: batchInterval, round: make(batchRounds).findReady, warning: cannotPublish},
-			{interval: letterInterval, round: findNewLetters, warning: cannotCheckLetters},
+			{interval: letterInterval, round: new(letterRounds).findNewLetters, warning: cannotCheckLetters},
 			{interval: sweepInterval, round: findOverdue, warning: cannotSweep},
 			{interval: sweepInterval, round: followSettings, warning: cannotPrepare},
 			{interval: sweepInterval, round: new(removalRounds).findExpired, warning: cannotRemove},

@@ -76,8 +76,22 @@ func (u *unendedEvents) isEmpty() bool {
 // letterSummary changes when a group gets a dead letter.
 type letterSummary struct{ count, lastFailedAt int64 }
 
-func findNewLetters(ctx context.Context, members []*companion) error {
-	running, err := survey(ctx, members, jobtable.SurveyRunning)
+// letterRounds rests for a round after it has found no running job. Beside a long snapshot, each search reads the index
+// entries of all jobs that have run since then.
+type letterRounds struct{ isResting bool }
+
+func (r *letterRounds) findRunning(ctx context.Context, members []*companion) (running map[string]time.Time, err error) {
+	if r.isResting {
+		r.isResting = false
+		return running, nil
+	}
+	running, err = survey(ctx, members, jobtable.SurveyRunning)
+	r.isResting = err == nil && len(running) == 0
+	return running, err
+}
+
+func (r *letterRounds) findNewLetters(ctx context.Context, members []*companion) error {
+	running, err := r.findRunning(ctx, members)
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,9 @@ import (
 // metricName matches the names of metrics in Prometheus, and of the labels in labelNames.
 var metricName = regexp.MustCompile(`\brheo_[a-z_]+`)
 
-var labelNames = []string{"rheo_stream", "rheo_group", "rheo_operation", "rheo_outcome", "rheo_reason", "rheo_kind", "rheo_cause", "rheo_severity"}
+var labelNames = []string{
+	"rheo_stream", "rheo_group", "rheo_operation", "rheo_outcome", "rheo_reason", "rheo_kind", "rheo_cause", "rheo_severity", "rheo_type",
+}
 
 // TestNames checks that the alert rules and the dashboard use only metrics that exist, and that the guide and the dashboard have all
 // of them.
