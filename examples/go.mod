@@ -11,13 +11,13 @@ require (
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/prometheus/client_golang v1.24.1
 	github.com/redis/go-redis/v9 v9.22.0
-	github.com/rheo-go/rheo v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/rheootel v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/rheowatermill v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/store/filestore v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/store/mysqlstore v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/store/pgstore v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/store/redisstore v0.0.0-20270110123520-afaed8dc2387
+	github.com/rheo-go/rheo v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/rheootel v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/rheowatermill v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/store/filestore v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/store/mysqlstore v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/store/pgstore v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/store/redisstore v0.0.0-20270110132918-1e8a32eabfa3
 	github.com/robfig/cron/v3 v3.0.1
 	github.com/standard-webhooks/standard-webhooks/libraries v1.3.0
 	go.etcd.io/bbolt v1.5.0

@@ -5,11 +5,11 @@ go 1.26.0
 require (
 	github.com/go-sql-driver/mysql v1.11.0
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/rheo-go/rheo v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/store/filestore v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/store/mongostore v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/store/mysqlstore v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/store/pgstore v0.0.0-20270110123520-afaed8dc2387
+	github.com/rheo-go/rheo v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/store/filestore v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/store/mongostore v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/store/mysqlstore v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/store/pgstore v0.0.0-20270110132918-1e8a32eabfa3
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
 	go.mongodb.org/mongo-driver/v2 v2.10.0
@@ -39,7 +39,7 @@ require (
 	github.com/ncruces/go-strftime v1.1.0 // indirect
 	github.com/redis/go-redis/v9 v9.22.0
 	github.com/remyoudompheng/bigfft v0.0.0-20230129092748-24d4a6f8daec // indirect
-	github.com/rheo-go/rheo/store/redisstore v0.0.0-20270110123520-afaed8dc2387
+	github.com/rheo-go/rheo/store/redisstore v0.0.0-20270110132918-1e8a32eabfa3
 	github.com/xdg-go/scram v1.4.0 // indirect
 	github.com/xdg-go/stringprep v1.0.4 // indirect
 	github.com/youmark/pkcs8 v0.0.0-20240726163527-a2c0da244d78 // indirect

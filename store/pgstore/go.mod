@@ -5,7 +5,7 @@ go 1.25.0
 require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/jackc/puddle/v2 v2.2.3
-	github.com/rheo-go/rheo v0.0.0-20270110123520-afaed8dc2387
+	github.com/rheo-go/rheo v0.0.0-20270110132918-1e8a32eabfa3
 	go.uber.org/goleak v1.3.0
 )
 

@@ -6,9 +6,9 @@ require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.23.1
 	github.com/jackc/pgx/v5 v5.13.0
-	github.com/rheo-go/rheo v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/store/filestore v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/store/pgstore v0.0.0-20270110123520-afaed8dc2387
+	github.com/rheo-go/rheo v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/store/filestore v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/store/pgstore v0.0.0-20270110132918-1e8a32eabfa3
 	go.uber.org/goleak v1.3.0
 	modernc.org/sqlite v1.62.0
 )

@@ -7,9 +7,9 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/jmoiron/sqlx v1.4.0
 	github.com/mattn/go-sqlite3 v1.14.53
-	github.com/rheo-go/rheo v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/store/mongostore v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/store/pgstore v0.0.0-20270110123520-afaed8dc2387
+	github.com/rheo-go/rheo v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/store/mongostore v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/store/pgstore v0.0.0-20270110132918-1e8a32eabfa3
 	github.com/uptrace/bun v1.2.18
 	github.com/uptrace/bun/dialect/pgdialect v1.2.18
 	github.com/uptrace/bun/dialect/sqlitedialect v1.2.18
@@ -52,8 +52,8 @@ require (
 	github.com/jinzhu/inflection v1.0.0 // indirect
 	github.com/jinzhu/now v1.1.5 // indirect
 	github.com/puzpuzpuz/xsync/v3 v3.5.1 // indirect
-	github.com/rheo-go/rheo/examples v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/store/mysqlstore v0.0.0-20270110123520-afaed8dc2387
+	github.com/rheo-go/rheo/examples v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/store/mysqlstore v0.0.0-20270110132918-1e8a32eabfa3
 	github.com/tmthrgd/go-hex v0.0.0-20190904060850-447a3041c3bc // indirect
 	github.com/uptrace/bun/dialect/mysqldialect v1.2.18
 	github.com/vmihailenco/msgpack/v5 v5.4.1 // indirect

@@ -4,8 +4,8 @@ go 1.26.0
 
 require (
 	github.com/prometheus/client_golang v1.24.1
-	github.com/rheo-go/rheo v0.0.0-20270110123520-afaed8dc2387
-	github.com/rheo-go/rheo/rheootel v0.0.0-20270110123520-afaed8dc2387
+	github.com/rheo-go/rheo v0.0.0-20270110132918-1e8a32eabfa3
+	github.com/rheo-go/rheo/rheootel v0.0.0-20270110132918-1e8a32eabfa3
 	go.opentelemetry.io/otel/exporters/prometheus v0.68.0
 	go.opentelemetry.io/otel/sdk/metric v1.46.0
 	go.uber.org/goleak v1.3.0
