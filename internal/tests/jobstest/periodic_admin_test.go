@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -150,13 +151,12 @@ func TestStopRepeating(t *testing.T) {
 // pausingTimes calls pause once, between a process's look for a stop and its scheduling of the next run.
 type pausingTimes struct {
 	rheo.Recurrence
-	pause func()
+	pause atomic.Pointer[func()]
 }
 
 func (p *pausingTimes) Next(t time.Time) time.Time {
-	if pause := p.pause; pause != nil {
-		p.pause = nil
-		pause()
+	if pause := p.pause.Swap(nil); pause != nil {
+		(*pause)()
 	}
 	return p.Recurrence.Next(t)
 }
@@ -169,7 +169,8 @@ func TestStopOvertakesTheNextOccurrence(t *testing.T) {
 		m.Repeat("digest", times, Export.New("", ""))
 		m.start(m.route(succeed, succeed), nil)
 		passTime(59*time.Second + 900*time.Millisecond)
-		times.pause = func() { must(b.t, api.StopRepeating(b.t.Context(), "digest")) }
+		stop := func() { must(b.t, api.StopRepeating(b.t.Context(), "digest")) }
+		times.pause.Store(&stop)
 		passTime(time.Second)
 		expect(b.t, b.listPeriodic(), "")
 	})
